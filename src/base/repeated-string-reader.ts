@@ -7,7 +7,10 @@ import type { ByteReader } from './bytes.js';
 export class RepeatedStringReader {
   #last = '';
 
-  /** Like `reader.text`. `bytes` must be the buffer that `reader` reads. */
+  /**
+   * Reads a length-prefixed UTF-8 string of at most `maxBytes`, and advances `reader`. `bytes` must be the buffer that
+   * `reader` reads.
+   */
   read(reader: ByteReader, bytes: Uint8Array, maxBytes: number): string {
     if (!this.#isAt(bytes, reader.offset)) return (this.#last = reader.text(maxBytes));
     reader.skip(this.#last.length + 1);

@@ -1,4 +1,8 @@
-/** Prefix of the label that `scalebus restore` gives to a restored cluster. */
+/**
+ * Prefix of the label that `scalebus restore` gives to a restored cluster. A label identifies a cluster: nodes with
+ * different labels ignore each other's gossip. A restored cluster has the node names and keys of the original, so it
+ * needs a new label to stay separate from it.
+ */
 export const restoredLabelPrefix = 'restored-';
 
 /**

@@ -1,3 +1,7 @@
+/**
+ * Parses and checks large JSON without blocking the event loop. The `…InSlices` functions are generators that yield
+ * after a short stretch of work (a slice), so that their caller can let other events run before it resumes them.
+ */
 import { dataDepthMax, type DataError } from './data.js';
 import { hasLargeNumber, isLongInteger } from './parse-json.js';
 import { countSteps, type IsFull, type Sliced } from './time/slices.js';
@@ -65,7 +69,11 @@ export function* parseJsonInSlices(text: string, chunkLength = 65_536, see?: Chu
   return throwSyntaxError();
 }
 
-/** `parseExactJson` that yields regularly. */
+/**
+ * Like `parseJsonInSlices`, but returns an integer above 2^53 as a string instead of rounding it. `isQuoted` receives
+ * the source text of a long number, and decides whether it becomes a string. `see` receives only the chunks of the
+ * first parse, in which such numbers are still rounded.
+ */
 export function* parseExactJsonInSlices(
   text: string,
   chunkLength = 65_536,
@@ -83,7 +91,10 @@ export function* parseExactJsonInSlices(
   return yield* parseJsonInSlices(yield* quoteLongIntegers(text, chunkLength, isQuoted), chunkLength);
 }
 
-/** `findDataError` for parsed JSON, which yields regularly. */
+/**
+ * Returns the first part of parsed JSON that a node must not accept: a `__proto__` key, or nesting beyond
+ * `dataDepthMax`. Yields regularly.
+ */
 export function* findDataErrorInSlices(value: unknown): Sliced<DataError | undefined> {
   if (typeof value !== 'object' || value === null) return undefined;
   const error = yield* findNestedError(value, 0, countSteps(16_384));
@@ -152,8 +163,8 @@ function openContainer(text: string, start: number, depth: number, see: ChunkVis
 }
 
 /**
- * Finishes the container that closes at `at`, and returns its value. Returns `undefined` for a short container, which
- * is parsed with its parent.
+ * Finishes the container that closes at `at`, and returns its value. Returns `undefined` for a container of up to
+ * `shortLengthMax` characters, which is parsed with its parent. The root has no parent, so it passes -1.
  */
 function closeContainer(text: string, open: OpenContainer, at: number, shortLengthMax: number): unknown {
   if (text.charCodeAt(at) !== (open.isList ? closeList : closeObject)) throwSyntaxError();

@@ -1,6 +1,10 @@
 /**
- * Translates between the names that a tenant sees and their cluster-wide forms. The core treats the cluster-wide forms
- * like any other name, and each entry point translates once. See docs/decisions/0055-tenants.md.
+ * Translates between the names that a tenant sees and their cluster-wide forms. A tenant is a customer who shares the
+ * cluster and sees nothing of the others. For the tenant `acme`, the name `boiler` becomes `tenant--acme.boiler`, the
+ * bus topic `/a` becomes `/$tenant/acme/a`, and the MQTT topic `a` becomes `$tenant/acme/a`.
+ *
+ * The core treats the cluster-wide forms like any other name, and each entry point translates once. See
+ * docs/decisions/0055-tenants.md.
  */
 
 /**
@@ -69,7 +73,9 @@ export function findMqttTenant(topic: string): string | undefined {
   return isTenantMqttTopic(topic) ? topic.split('/', 2)[1] : undefined;
 }
 
-/** The user name of an account, such as `anna@acme`. No other account has an `@`. */
+/**
+ * Returns the user name with which an account logs in, such as `anna@acme`. Only the accounts of tenants have an `@`.
+ */
 export function toLoginName(tenant: string | undefined, account: string): string {
   return tenant === undefined ? account : `${account}@${tenant}`;
 }

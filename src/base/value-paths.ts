@@ -1,3 +1,8 @@
+/**
+ * Treats a nested value, such as the properties that a device reports, as a set of leaves with dotted paths. For
+ * example, `{ ENERGY: { Power: 5 } }` has the leaf `ENERGY.Power`. This lets a partial report update single leaves, and
+ * lets a flat format store each leaf as a field.
+ */
 import { isPlainObject } from './data.js';
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -1,10 +1,16 @@
+/**
+ * Helps to keep the replicas of data in different zones. A zone names a group of nodes that can fail together, such as
+ * a rack or a data centre. `undefined` stands for a node without a zone.
+ */
+
 /** Returns the zone if all entries are the same zone, and otherwise `undefined`. */
 export function findOnlyZone(zones: readonly (string | undefined)[]): string | undefined {
   return zones.every((zone) => zone === zones[0]) ? zones[0] : undefined;
 }
 
 /**
- * Moves the first item of each zone other than `own` to the front, and otherwise preserves the order. Items without a
+ * Orders candidates for a replica so that the first ones are in distinct zones. `own` is the zone that already has the
+ * data. The first item of each other zone moves to the front, and the order is otherwise preserved. Items without a
  * zone are never moved to the front.
  */
 export function spreadOverZones<T>(

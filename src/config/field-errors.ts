@@ -1,3 +1,8 @@
+/**
+ * Builds the error messages for invalid configuration values, such as `port: give an integer from 1 to 65535, not 0`. A
+ * field is the declaration of one value, and its form is its kind with the constraints. Errors are collected in the
+ * `faults` of the read context, so that the user sees several in one run. A value that may be a secret is never quoted.
+ */
 import { describeGiven } from '../base/option-checks.js';
 import {
   type Field,

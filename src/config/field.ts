@@ -1,3 +1,11 @@
+/**
+ * The types with which configuration is declared: the options of a node, the config file, and the documents of
+ * resources such as rules. Each value is declared once as a `Field`, and its validation, TypeScript types, JSON Schema
+ * and reference are derived from that. `kinds.ts` creates fields, and `read.ts` *reads* a value, which means to
+ * validate it, convert it and fill in its defaults.
+ *
+ * A field consists of a *form*, which is its kind with the constraints, and *traits*, such as its default or its flag.
+ */
 import type { BareUnit, Duration, Size } from './units.js';
 
 /** Whether a field is required, has a default (`defaultValue`), or is optional. */
@@ -83,7 +91,11 @@ export interface Range {
   readonly max: number;
 }
 
-/** The form of a field that has no nested fields. */
+/**
+ * The form of a field that has no nested fields. `bare` is the unit of a number that is given without one. A secret
+ * with `isLate` is resolved at each use instead of when it is read. `holds` validates a value that can only be set in
+ * code.
+ */
 export type LeafForm =
   | ({ readonly kind: 'text'; readonly pattern: RegExp | undefined } & Range)
   | { readonly kind: 'name' | 'boolean' | 'address' }
@@ -95,7 +107,10 @@ export type LeafForm =
   | { readonly kind: 'data' }
   | { readonly kind: 'code'; readonly holds: (value: unknown) => boolean };
 
-/** The kind of a field, with its constraints and nested fields. */
+/**
+ * The kind of a field, with its constraints and nested fields. A list with `single` also accepts one item, or with
+ * `commas` a comma-separated string. The `tag` of a union is the name of the field that selects the group.
+ */
 export type Form =
   | LeafForm
   | ({ readonly kind: 'list'; readonly item: Field; readonly single: boolean | 'commas' } & Range)
@@ -232,7 +247,9 @@ export interface FieldError {
   readonly about: 'type' | 'name' | 'value';
 }
 
-/** The value that is being read, with its path, its source text (`typed`), and the list that collects errors. */
+/**
+ * The value that is being read, with its path, its source text (`typed`), and the list that collects errors (`faults`).
+ */
 export interface ReadContext {
   readonly value: unknown;
   readonly typed: unknown;

@@ -1,3 +1,8 @@
+/**
+ * Converts the declaration of a configuration value (a `Field`) to JSON Schema. Editors use the result to complete and
+ * check YAML files, and the console uses it in its OpenAPI description. A file may spell a name in several ways:
+ * camelCase or snake_case, an alias, or the short name without the unit (`drain: 5s` for `drainMs: 5000`).
+ */
 import { toJsonSchema } from '@valibot/to-json-schema';
 import { type Field, type Form, formOf, isData, type LeafForm, type Shape, unitNameOf } from './field.js';
 import { schemaOf } from './leaf-schema.js';

@@ -1,3 +1,9 @@
+/**
+ * The builders with which options and the fields of resources are declared, for example
+ * `fields({ port: count({ max: 65_535, defaultValue: 1883 }) })`. Each returns a `Field`, a plain description from
+ * which validation (`read.ts`), TypeScript types and schemas are derived. The `traits` argument has the limits of the
+ * kind and the settings that all kinds share, such as `defaultValue`, `required` and `flag`.
+ */
 import { readField } from '../base/errors.js';
 import type {
   Field,
@@ -183,8 +189,8 @@ export function data<const T extends Traits = Traits<never>>(
 }
 
 /**
- * A value that can only be set in code, such as a function. Files reject it, and schemas omit it. Use `having` to add
- * traits.
+ * A value that can only be set in code, such as a function. `holds` validates it, and `expected` describes it in
+ * errors. Files reject it, and schemas omit it. Use `having` to add traits.
  */
 export function code<Value>(expected: string, holds: (value: unknown) => boolean): Field<Value, Value, 'optional'> {
   return { form: { kind: 'code', holds }, traits: { expected } };

@@ -22,7 +22,9 @@ import type { LeafForm, Range } from './field.js';
 const schemas = new WeakMap<LeafForm, GenericSchema>();
 
 /**
- * Returns the schema that validates a leaf value after it was parsed from text. It is built on first use, and cached.
+ * Returns the Valibot schema for a leaf, which is a configuration field without nested fields, such as a number with
+ * its range. The schema validates the value after it was parsed from text, and is also the source of its JSON Schema.
+ * It is built on first use, and cached.
  */
 export function schemaOf(form: LeafForm): GenericSchema {
   const schema = schemas.get(form) ?? createSchema(form);

@@ -1,3 +1,12 @@
+/**
+ * Converts and validates the scalar values of configuration for `read.ts`: numbers, durations, sizes, paths, secrets
+ * and the like. The rules depend on the source (`options.from`): a program (`code`) must pass the declared type, while
+ * flags and variables (`text`) and files (`file`) may write it as a string. In the context, `typed` is the value as the
+ * user wrote it, and `faults` collects the errors.
+ *
+ * A secret is a list of parts, each a literal or a reference to a variable or a file, such as the placeholder
+ * `${NAME}`. The parts are joined here, except for a *late* secret, which is resolved at each use.
+ */
 import { is } from 'valibot';
 import { errorText, withoutCode } from '../base/errors.js';
 import type { Field, LeafForm, ReadContext, ReadOptions } from './field.js';
@@ -96,6 +105,10 @@ function toBytes(text: string): number | undefined {
   return /\de/i.test(text) ? findNumber(text) : findSizeBytes(text);
 }
 
+/**
+ * Converts a duration to milliseconds, or returns `undefined` if a required unit is missing. 0 and -1 (no limit) need
+ * no unit.
+ */
 function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: ReadContext, isCode: boolean): unknown {
   const bare = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
   const amount = isCode ? value : (findNumber(value) ?? value);

@@ -1,3 +1,9 @@
+/**
+ * Checks user configuration, such as the options of `createNode` or a YAML document, against its declaration. A `Field`
+ * declares one value: its `form` is its kind with the constraints, and its `traits` are settings such as the default. A
+ * `Shape` has the fields of a group by name. The context of each value carries `typed`, which is the value as the user
+ * wrote it, and `faults`, which collects the errors so that they are reported together.
+ */
 import { ClusterError, errorText, withoutCode } from '../base/errors.js';
 import {
   type Field,
@@ -45,7 +51,10 @@ interface Document {
   readonly warn?: ((message: string) => void) | undefined;
 }
 
-/** Reads the fields of a resource. Its secrets may name only variables that begin with `variablePrefix`. */
+/**
+ * Reads the fields of a resource, which is a document in the registry such as a rule. Its secrets may name only
+ * variables that begin with `variablePrefix`.
+ */
 export function readDocument<F extends Field>(
   field: F,
   { fields, texts, keepsPlaceholders, warn }: Document,
@@ -124,6 +133,7 @@ function partOf(whole: unknown, step: string | number): unknown {
     : undefined;
 }
 
+/** Reads an object with named fields. `tag` is the key that selected this group in a union, and is skipped. */
 function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: string): unknown {
   const { options, faults } = context;
   if (!isRecord(context.value)) return reportExpected(field, context, 'type');
@@ -192,7 +202,10 @@ function readMissing(field: Field, name: string, group: ReadContext): unknown {
   return readValue(field, { ...stepInto(group, name), value: defaultValue, typed: undefined, options: {} });
 }
 
-/** One way to write the name of a field. */
+/**
+ * One way to write the name of a field. `name` is the declared name. `needsUnit` is true for the short name of a
+ * duration or size, such as `drain` for `drainMs`.
+ */
 export interface Spelling {
   readonly name: string;
   readonly field: Field;

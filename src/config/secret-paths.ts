@@ -1,3 +1,7 @@
+/**
+ * Determines from the declaration of a document (its `Field`) which of its values are secrets, so that they can be
+ * hidden when a resource is shown.
+ */
 import { type Field, type FieldPath, formOf } from './field.js';
 import { findField } from './read.js';
 import { simplify } from './similar-names.js';

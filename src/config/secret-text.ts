@@ -1,3 +1,9 @@
+/**
+ * The syntax of secrets in config files and resources (documents in the registry, such as bridges). A secret may
+ * contain placeholders such as `${PASSWORD}`, which stand for environment variables of the node, so that the document
+ * need not contain the secret itself.
+ */
+
 /** Reads a variable or a file of the process that uses a secret. */
 export type ReadSecret = (source: 'env' | 'file', name: string) => Promise<string>;
 

@@ -1,4 +1,8 @@
-/** Fields that a flag, a variable or a short key of the config file can set. */
+/**
+ * Maps command line flags and environment variables to the options of a node. A *setting* is an option whose
+ * declaration (its `Field`) names a flag, a variable or a short key. A *short key* is a top-level name in the config
+ * file for a nested option. For example, one setting is `--tls-cert`, `SCALEBUS_TLS_CERT` and `tlsCert`.
+ */
 import { ClusterError } from '../base/errors.js';
 import { type Field, type Form, formOf, holdsSecret, type Shape, type Variables } from './field.js';
 import { converted } from './kinds.js';
@@ -107,8 +111,8 @@ export function toFileShape(shape: Shape): Shape {
 }
 
 /**
- * Returns the top-level key of a setting in a config file. A key that equals the name of its group is not returned,
- * because it accepts either the value or the whole group.
+ * Returns the short key of a setting. Returns `undefined` if that equals the name of the setting's group, because the
+ * one key then accepts either the value or the whole group.
  */
 export function findShortKey({ path, field }: Setting): string | undefined {
   const { key } = field.traits;

@@ -3,7 +3,10 @@ const wordsMax = 100_000;
 /** Length limit of a tracked name. A longer string is unlikely to be a name or keyword. */
 const wordLengthMax = 256;
 
-/** Finds the names in a file that differ only in their spelling, because people expect `BOILER` to mean `boiler`. */
+/**
+ * Warns about names in an imported file of devices or readings that differ only in letter case, Unicode form or final
+ * punctuation. The cluster treats them as different names, while people expect `BOILER` to mean `boiler`.
+ */
 export class Spellings {
   /** The first spelling of each word. */
   readonly #first = new Map<string, string>();

@@ -1,3 +1,8 @@
+/**
+ * Parses the dates in CSV files and workbooks from which devices or readings are imported. A date such as `03/04/26` is
+ * ambiguous, so the order of day, month and year is inferred from the whole column. If it stays ambiguous, the import
+ * fails instead of guessing.
+ */
 import { ClusterError } from '../base/errors.js';
 
 /** The order of day, month and year. */

@@ -1,3 +1,9 @@
+/**
+ * Parses the numbers in CSV files and workbooks from which devices or readings are imported. Depending on the country,
+ * `1.250` means 1.25 or 1250, so the other cells serve as evidence. In this file, a *sign* is a decimal separator: the
+ * point or the comma.
+ */
+
 /** The decimal separator. */
 export type DecimalSign = '.' | ',';
 

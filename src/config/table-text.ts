@@ -1,3 +1,7 @@
+/**
+ * Helpers for importing devices or readings from tables that spreadsheets have exported. They detect the encoding of a
+ * CSV file, and recognize cells and rows that hold no data.
+ */
 import { ClusterError } from '../base/errors.js';
 import { findEncoding } from './text-file.js';
 

@@ -1,3 +1,8 @@
+/**
+ * Cuts a YAML file with several documents into the source text of each, so that a resource keeps the comments that its
+ * author wrote around it. Positions are offsets in the text of the whole file.
+ */
+
 const marker = /^---(?:[ \t]+|$)/;
 
 /**

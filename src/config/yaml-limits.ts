@@ -1,3 +1,8 @@
+/**
+ * Keeps a YAML document that a user submits from exhausting the heap or blocking the event loop of a node. Tokens are
+ * counted while the text is parsed, and the size with all aliases expanded is checked afterwards. A slice is a few
+ * milliseconds of parsing, after which other events may run.
+ */
 import { type CST, type Document, isAlias, isCollection, isNode, isPair, isScalar, Lexer, type Parser } from 'yaml';
 import { countSteps } from '../base/time/slices.js';
 import { shareOfHeap } from '../base/heap-table.js';
@@ -25,7 +30,10 @@ const depthMax = 100;
 const stepsPerSlice = 2000;
 const bytesPerToken = 512;
 
-/** Returns the limits for an operator's documents. A heap limit of 0 means unknown, and is treated as a small heap. */
+/**
+ * Returns the limits for the documents of those who run the cluster, as opposed to its tenants. A heap limit of 0 means
+ * unknown, and is treated as a small heap.
+ */
 export function findYamlLimits(heapLimitBytes: number): YamlLimits {
   const tokensMax = Math.max(100_000, Math.floor(shareOfHeap('yamlDocument', heapLimitBytes) / bytesPerToken));
   return { tokensMax, lengthMax: 4_000_000, marksMax: 10_000 };

@@ -1,3 +1,9 @@
+/**
+ * Keeps long arrays of numbers cheap. A number list is an ordinary array that is created so that V8 stores it
+ * compactly, and that carries a hidden property. The decoder of long values creates them, and code that validates or
+ * measures a value recognizes them and skips their items.
+ */
+
 /** Minimum length of a number list. For a shorter array, the extra pass is not worth its cost. */
 export const numberListMin = 64;
 

@@ -12,6 +12,7 @@ interface Waiting<T> {
  */
 export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<T, undefined> {
   readonly #items: T[] = [];
+  /** Called when the reader ends the iteration, for example by `break`, so that the producer can stop. */
   readonly #onReturn: () => void;
   #waiting: Waiting<T> | undefined;
   #isEnded = false;

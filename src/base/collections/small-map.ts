@@ -1,7 +1,7 @@
 /**
- * A map for per-client or per-slot tables, which usually have at most one entry. Even an empty `Map` takes 184 bytes,
- * while this takes 48 until it gets a second entry. Keys are compared with `===`. An iteration may miss entries that
- * are added during it.
+ * A map for small tables of which a node has very many, such as one per client, and which usually have at most one
+ * entry. Even an empty `Map` takes 184 bytes, while this takes 48 until it gets a second entry. Keys are compared with
+ * `===`. An iteration may miss entries that are added during it.
  */
 export class SmallMap<Key extends object | string | number, Value extends object | number | true> {
   #key: Key | undefined;

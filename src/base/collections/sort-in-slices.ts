@@ -3,7 +3,11 @@ import type { IsFull, Sliced } from '../time/slices.js';
 /** Number of items that are sorted without yielding. */
 const runLength = 512;
 
-/** A stable merge sort like `toSorted`, which yields regularly. One comparison counts as a quarter of a step. */
+/**
+ * A stable merge sort like `toSorted`, written as a generator so that sorting a long list does not block the event
+ * loop. It reports its work to `isFull` in steps, and yields whenever that returns true. One comparison counts as a
+ * quarter of a step.
+ */
 export function* sortInSlices<Item extends object>(
   items: readonly Item[],
   compare: (left: Item, right: Item) => number,

@@ -1,3 +1,8 @@
+/**
+ * Paginates a sorted list whose items are spread over several sources, such as the devices of all nodes. Each source
+ * returns its own page after the same key, and these pages are merged into one.
+ */
+
 /** One page of items from one source, sorted by key. */
 export interface SortedPage<T> {
   readonly items: readonly T[];

@@ -4,6 +4,10 @@ import { type CancelTimer, type Clock, toMonotonicMs } from '../clock.js';
 export class Alarm {
   readonly #clock: Clock;
   readonly #fire: () => void;
+  /**
+   * The time for which the timer is set. `Infinity` means that it is not set, and `-Infinity` that it is stopped for
+   * good.
+   */
   #atMs = Infinity;
   #cancel: CancelTimer | undefined;
 

@@ -1,3 +1,11 @@
+/**
+ * Variants of the current time that allow for a wrong system clock. A clock that jumps ahead would otherwise make a
+ * node delete data or run scheduled work too early. Each running node has a `ClockCheck`, which estimates the error
+ * from observed jumps and from the clocks of other machines.
+ *
+ * The *machine* time is the raw system clock. `wallMs` is the time for timestamps, which is corrected only for gross
+ * errors.
+ */
 import { type Clock, toWallMs, type WallMs } from '../clock.js';
 import type { ClockCheck } from './clock-check.js';
 
@@ -29,8 +37,8 @@ export function majorityMs(clock: WallClock): number {
 }
 
 /**
- * Returns the time for irreversible actions, such as deleting old data: `wallMs` minus its uncertainty. It is never
- * later than the system clock.
+ * Returns the time for irreversible actions, such as deleting old data: `wallMs` minus its full uncertainty
+ * (`-Infinity` stands for data of any age). It is never later than the system clock.
  */
 export function cautiousMs(clock: WallClock): number {
   return clock.wallMs() - uncertaintyMs(clock, -Infinity);

@@ -37,7 +37,10 @@ export interface ClockError {
   readonly aheadMs: number;
 }
 
-/** The state that a node saves for its next start. All fields except `servedMs` are wall times of the same moment. */
+/**
+ * The state that a node saves for its next start. All fields except `servedMs` are wall times of the same moment:
+ * `wallMs` by the system clock, and `believedMs` by the time that the node trusts.
+ */
 export interface SavedClockState {
   readonly wallMs: number;
   readonly believedMs: number;
@@ -46,7 +49,10 @@ export interface SavedClockState {
   readonly servedMs: number;
 }
 
-/** The base of another machine's clock, and the monotonic time at which it was received. */
+/**
+ * The time that another machine has reported, as its base: its wall time minus the local monotonic time. `at` is the
+ * monotonic time at which it was received.
+ */
 interface Vote {
   readonly baseMs: number;
   readonly at: number;
@@ -119,6 +125,7 @@ export class ClockCheck {
     this.#systemBaseMs = this.#trustedBaseMs = this.#stampBaseMs = clock.wallMs() - this.#checkedAt;
   }
 
+  /** Why the local clock is not trusted, or `undefined` if it is. */
   get fault(): ClockError | undefined {
     this.#check();
     const own = this.#systemBaseMs;

@@ -1,3 +1,8 @@
+/**
+ * Timers that are aligned to multiples of their period on the wall clock. With a period of 100 ms, they fire at .000,
+ * .100, .200 and so on, no matter when they were set. Unrelated periodic tasks thus share their wakeups, which saves
+ * CPU time and network writes.
+ */
 import { type CancelTimer, type Clock, type MonotonicMs, setSharedTimer, toMonotonicMs } from '../clock.js';
 
 /**
@@ -64,10 +69,14 @@ interface GridPoint {
   cancel: CancelTimer;
 }
 
+/** The pending grid points of one clock, each with one timer for all its callbacks. */
 class Grid {
   readonly #clock: Clock;
   readonly #points = new Map<MonotonicMs, GridPoint>();
-  /** Offset of the wall clock from the monotonic clock. It is updated only when it changes by more than `jitterMs`. */
+  /**
+   * Offset of the wall clock from the monotonic clock, or `Infinity` before the first measurement. It is updated only
+   * when it changes by more than `jitterMs`.
+   */
   #aheadMs = Infinity;
 
   constructor(clock: Clock) {

@@ -7,8 +7,10 @@ interface PendingTask {
 }
 
 /**
- * A FIFO of sliced tasks for the messages of one sender, such as the frames of a lane. Once a task needs more than one
- * slice, later tasks queue behind it until the queue is empty, which preserves their order.
+ * Keeps the messages of one sender in order, although a long message is processed in several steps so that it does not
+ * block the event loop. An example is the events that arrive from one node. A task is a generator that processes one
+ * message, and a slice is its work up to the next `yield`. Once a task needs more than one slice, later tasks queue
+ * behind it until the queue is empty.
  */
 export class OrderedTaskQueue {
   readonly #queue: SliceQueue;
@@ -18,7 +20,10 @@ export class OrderedTaskQueue {
   /** Removes this sender from the shared `SliceQueue`. Undefined while it is not queued there. */
   #dequeue: (() => void) | undefined;
 
-  /** The senders of a node share `queue`, so that only one of them at a time has a mostly decoded value in memory. */
+  /**
+   * `queue` runs the slices between other events. The senders of a node share it, so that only one of them at a time
+   * has a mostly decoded value in memory.
+   */
   constructor(queue: SliceQueue) {
     this.#queue = queue;
   }

@@ -1,3 +1,8 @@
+/**
+ * The shared retry loop. A failure is classified as `not-executed` (always retried), `unknown` (the work may have run,
+ * so it is retried only if idempotent) or `final`. A retry budget is a token bucket for retries after overload errors.
+ * While it is empty, those retries wait longer, so that they do not worsen the overload.
+ */
 import type { Clock } from '../clock.js';
 import { classifyFailure, type FailureClass, isOverload } from '../failures.js';
 import { SeededRandom } from '../random.js';
@@ -22,14 +27,18 @@ export interface RetryPace {
 export interface RetryPlan extends RetryPace {
   readonly isIdempotent: boolean;
   /**
-   * Latest start of an attempt. A running attempt is not interrupted. A function is called again after each failure.
+   * Latest start of an attempt, in monotonic time. A running attempt is not interrupted. If this is a function, it is
+   * called again after each failure.
    */
   readonly untilMs: number | (() => number);
   /** Replaces `classifyFailure`, for a caller that knows more about its errors. */
   readonly classify?: (error: unknown) => FailureClass;
 }
 
-/** Rate and burst of a retry budget. The burst is large enough for all slots to time out together. */
+/**
+ * Rate and burst of a retry budget. The burst is large enough for the calls to all slots (the partitions of keyed
+ * state) to time out together.
+ */
 const [retriesPerSecond, retriesBurst] = [100, 1000];
 /** Extra delay of a retry while its budget is empty. */
 const overBudget: Backoff = { backoffMs: 1000, backoffMaxMs: 1000 };

@@ -1,3 +1,8 @@
+/**
+ * Cooperative scheduling for CPU-heavy work, such as parsing a large document. A node has one event loop, and blocking
+ * it would delay gossip, calls and events. Such work is therefore written as a generator, and this file has the ways to
+ * run one. A turn is one iteration of the event loop.
+ */
 import type { Clock } from '../clock.js';
 
 /**
@@ -51,8 +56,9 @@ export function* joinSteps<Result>(work: Sliced<Result>, stepsPerSlice: number):
 }
 
 /**
- * Like `afterTurn`, for a callback that reschedules itself. The Node.js clock runs two rounds of `afterTurn` callbacks
- * per turn, and would otherwise run such a callback twice.
+ * Calls `run` after the other events of this turn, like `Clock.afterTurn`, but is safe for a callback that reschedules
+ * itself. The Node.js clock runs two rounds of `afterTurn` callbacks per turn, and would otherwise run such a callback
+ * twice.
  */
 export function endTurnWith(clock: Clock, run: () => void): void {
   clock.afterTurn(() => clock.afterTurn(run));

@@ -13,8 +13,10 @@ export interface TickerTask {
 }
 
 /**
- * A periodic timer that ticks fast during activity and slowly when idle. It keeps ticking while idle, so work for which
- * nobody called `wake` is only delayed.
+ * A periodic timer that ticks fast during activity and slowly when idle, so that an idle node uses little CPU time. The
+ * owner signals activity with `wake`. The timer keeps ticking while idle, so work for which nobody called `wake` is
+ * only delayed. Ticks fall on multiples of their period on the wall clock (the grid), so that timers share their
+ * wakeups.
  */
 export class Ticker {
   readonly #clock: Clock;

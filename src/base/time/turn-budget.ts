@@ -21,8 +21,9 @@ interface TurnBudgetOptions {
 const resolved = Promise.resolve();
 
 /**
- * Spreads a burst of short tasks over several turns of the event loop, in order, by limiting their total cost per turn.
- * The queue is unbounded, so its callers must limit it.
+ * Keeps a burst of short tasks from blocking the event loop, by limiting their total cost per turn (one iteration of
+ * the event loop). Tasks beyond the limit run in later turns, in order. The owner chooses the unit of cost, such as
+ * bytes or deliveries. The queue is unbounded, so its callers must limit it.
  */
 export class TurnBudget {
   readonly #clock: Clock;

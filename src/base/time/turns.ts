@@ -1,7 +1,12 @@
+/**
+ * Helpers that let a long asynchronous loop give way to other events, so that the node stays responsive. A turn is one
+ * iteration of the event loop.
+ */
 import { SliceQueue } from './slices.js';
 import { nextTurn } from './waiting.js';
 import { after, type Clock } from '../clock.js';
 
+/** How long items are visited before the loop yields. */
 const turnMs = 0.5;
 /** Number of items between two reads of the clock. */
 const stepSize = 16;

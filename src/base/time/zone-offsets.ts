@@ -15,8 +15,9 @@ export function zoneToOffsets(timeZone: string): Offsets {
 }
 
 /**
- * Returns the instants at which the local time of a zone is `clockMs`, earliest first. Around a daylight saving change
- * there may be two, or none.
+ * Returns the instants at which the local time of a zone is `clockMs`, earliest first. `clockMs` is a local date and
+ * time, converted to milliseconds as if it were UTC. Around a daylight saving change there may be two instants, or
+ * none.
  */
 export function findTimesInZone(clockMs: number, offsetAt: Offsets): readonly number[] {
   const offsets = new Set([offsetAt(clockMs - dayMs), offsetAt(clockMs + dayMs)]);
