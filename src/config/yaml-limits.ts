@@ -31,8 +31,8 @@ const stepsPerSlice = 2000;
 const bytesPerToken = 512;
 
 /**
- * Returns the limits for the documents of those who run the cluster, as opposed to its tenants. A heap limit of 0 means
- * unknown, and is treated as a small heap.
+ * Returns the limits for a submitted document, which grow with the heap of the node. A heap limit of 0 means unknown,
+ * and is treated as a small heap.
  */
 export function findYamlLimits(heapLimitBytes: number): YamlLimits {
   const tokensMax = Math.max(100_000, Math.floor(shareOfHeap('yamlDocument', heapLimitBytes) / bytesPerToken));

@@ -27,8 +27,9 @@ const aliasCountMax = 100;
 const [mergeTag, setTag, orderedTag] = ['merge', 'set', 'omap'].map((name) => `tag:yaml.org,2002:${name}`);
 
 /**
- * Converts a tree like the library's `toJS`, but yields regularly. `read` returns the value of each scalar that is not
- * a key.
+ * Converts a parsed YAML document to JavaScript values, like `toJS` of the `yaml` library, but yields regularly, so
+ * that a large document does not block the event loop. `read` returns the value of each scalar that is not a key.
+ * Returns `notPlain` for a tree that it cannot convert.
  */
 export function* treeToValue(tree: Document, read: (node: Scalar) => unknown): Sliced<unknown> {
   try {

@@ -1,3 +1,9 @@
+/**
+ * The YAML reader for config files and resources, such as rules. It wraps the `yaml` library and adds the tag `!file`
+ * (the content of a named file), limits for untrusted input, and errors with line and column that never quote the file,
+ * which may hold secrets. The `…InSlices` variants yield after every few milliseconds of work (a slice), so that a
+ * large text does not block the event loop.
+ */
 import {
   type Alias,
   Composer,
@@ -64,6 +70,7 @@ const parsedCache = new Map<
   { readonly documents: readonly YamlDocument[]; readonly merge: boolean | undefined }
 >();
 const queues = new WeakMap<Clock, { readonly queue: SliceQueue; readonly backlog: Backlog }>();
+/** Maximum total length of the untrusted texts that `withYaml` has accepted and not yet finished. */
 const waitingLengthMax = 8_000_000;
 /** Maximum number of documents in a text. Each takes a few kilobytes, however short it is. */
 const documentsMax = 10_000;

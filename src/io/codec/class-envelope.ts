@@ -1,7 +1,8 @@
 /**
- * An instance of a registered class is sent in an envelope: `new Set(['scalebus.class', [name, data]])`. It is a set
- * because every release can read, store and forward one, JSON cannot forge one, and no fast path handles one, so other
- * values pay nothing for the check.
+ * Lets instances of the classes that a program has passed to `registerClass` travel between nodes, although codecs
+ * carry only plain data. Such an instance is sent in an envelope: `new Set(['scalebus.class', [name, data]])`. It is a
+ * set because every release can read, store and forward one, JSON cannot forge one, and no fast path handles one, so
+ * other values pay nothing for the check.
  */
 import { isPlainObject } from '../../base/data.js';
 import type { Logger } from '../../base/logger.js';

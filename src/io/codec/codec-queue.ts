@@ -1,3 +1,7 @@
+/**
+ * Keeps the encoding and decoding of long values from blocking the event loop. Such a task is a generator that yields
+ * after every few milliseconds of work (a slice), and other events run between its slices.
+ */
 import type { Clock } from '../../base/clock.js';
 import { perClock } from '../../base/time/per-clock.js';
 import { type Sliced, SliceQueue } from '../../base/time/slices.js';
@@ -19,8 +23,8 @@ export function finishSoon<Result>(clock: Clock, work: Sliced<Result>): Result |
 }
 
 /**
- * Encodes a heavy value (see `isHeavy`) in slices. The value MUST NOT change meanwhile. Returns `undefined` if the
- * value is not heavy, or if the codec has no `encodeInSlices`.
+ * Encodes a heavy value, which is one that takes more than 2 MiB of heap, in slices. The value MUST NOT change
+ * meanwhile. Returns `undefined` if the value is not heavy, or if the codec has no `encodeInSlices`.
  */
 export function encodeLater(clock: Clock, codec: Codec, value: unknown): Promise<Uint8Array> | undefined {
   const work = isHeavy(value) ? codec.encodeInSlices?.(value) : undefined;

@@ -1,3 +1,9 @@
+/**
+ * The step that precedes encoding: it checks that a program's value is *data*, and converts class instances in it. Data
+ * is what a node may send and receive: primitives, plain objects, arrays, dates, maps, sets and byte arrays. An
+ * instance of a registered class can be put into an *envelope*, which keeps the name of its class so that the receiver
+ * can restore it.
+ */
 import {
   type CheckWide,
   type DataError,
@@ -74,7 +80,10 @@ export function isNameTooLong(name: string): boolean {
   return name.length > fieldsMax || (name.length > fieldsMax / 3 && textToBytes(name).length > fieldsMax);
 }
 
-/** A `CheckWide` that throws `invalid-value` if a field name or a field count exceeds `fieldsMax`. */
+/**
+ * Throws `invalid-value` if a field exceeds `fieldsMax`, by the size of its name or by `count`, its ordinal in the
+ * object. The traversal of a value calls this only for long names and high ordinals.
+ */
 export function checkWidth(name: string, count: number): void {
   const isLong = isNameTooLong(name);
   if (!isLong && count <= fieldsMax) return;

@@ -1,8 +1,11 @@
 /**
  * Writes JSON without blocking the event loop. The cost of a value is first estimated in *steps*, where one step is
  * about the time to write one number. A value that fits one chunk is written synchronously. A longer array, object,
- * string or byte array is split into chunks, with a yield after each, and runs in the node's codec queue. The output
- * equals that of `toJson`, or of `JSON.stringify` for the functions named after it.
+ * string or byte array is split into chunks, with a yield after each, and runs in the node's codec queue, which lets
+ * other events run between the chunks.
+ *
+ * The output equals that of `toJson`, which writes bytes as base64, maps and sets as arrays, and bigints as strings.
+ * The functions that are named after `JSON.stringify` follow that instead.
  */
 import { bytesToBase64 } from '../../base/base64.js';
 import type { Clock } from '../../base/clock.js';

@@ -1,6 +1,7 @@
 /**
- * A process-wide cache of the encoded bytes of heavy values, so that a value that was just decoded can be forwarded or
- * stored without being encoded again. A *known* value is one that is in the cache.
+ * A process-wide cache of the MessagePack bytes of heavy (very large) values, so that a value that was just decoded can
+ * be forwarded or stored without being encoded again, which would block the event loop. A *known* value is one that is
+ * in the cache.
  *
  * Objects are weak keys in two generations, and the older generation is dropped when the newer one is full. A program
  * may mutate an object, so each entry has a snapshot that `packKnown` compares before it reuses the bytes. Of strings,
@@ -61,8 +62,8 @@ export function isHeavyString(value: unknown): value is string {
 }
 
 /**
- * Caches the bytes of a heavy value that was just decoded, so that `packKnown` need not encode it again. Bytes that
- * need the definitions of a lane are not cached.
+ * Caches the bytes of a heavy value that was just decoded or encoded, so that `packKnown` need not encode it again.
+ * Bytes that depend on definitions sent earlier on one connection are not cached.
  *
  * `bytes` MUST NOT change until this task has finished. They may change afterwards only if `isLent`, which makes a
  * copy. If user code may have access to the value, `before` MUST be its snapshot from before it was encoded.

@@ -5,15 +5,16 @@ import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
 
 /**
  * Layers a codec that a program has chosen over the base codec, which every node has. Events between two nodes that
- * both have the chosen codec use it, and everything else uses the base. The first byte of a value identifies its codec,
- * so a new codec can be rolled out one node at a time.
+ * both have the chosen codec use it, and everything else uses the base. Nodes learn this from their capabilities, a
+ * list of names that they exchange when they connect. The first byte of a value identifies its codec, so a new codec
+ * can be rolled out one node at a time.
  */
 export function layerCodec(base: LaneCodec, chosen: Codec): LaneCodec {
   const capability = `values:${chosen.name}`;
   return {
     name: base.name,
     capabilities: [...base.capabilities, capability],
-    // Requests may go to nodes and guests without the chosen codec.
+    // Requests may go to nodes, and to programs such as the command line, that do not have the chosen codec.
     encode: (value) => base.encode(value),
     decode: (bytes) => (bytes[0] === layeredByte ? decodeIn(chosen, bytes.subarray(1)) : base.decode(bytes)),
     createEncoder: (capabilities) =>
@@ -25,7 +26,10 @@ export function layerCodec(base: LaneCodec, chosen: Codec): LaneCodec {
 /** First byte of a value of the chosen codec. Values of the base begin with 0 to 3. */
 const layeredByte = 0x7f;
 
-/** Encoder for the chosen codec. It has no definitions, because each value is self-contained. */
+/**
+ * Encoder for the chosen codec. Each value is self-contained, so there are no definitions (such as lists of field
+ * names) to send ahead of it.
+ */
 class LayeredEncoder implements LaneEncoder {
   readonly definitionCount = 0;
   readonly needed = 0;

@@ -22,9 +22,10 @@ const valueBytesMax = 2048;
 const depthMax = 8;
 
 /**
- * Decodes stored values, which are plain MessagePack because each must be readable on its own. Most differ only in
- * their numbers and strings, so a reader is compiled for each frequent layout: it compares the bytes of the keys and
- * decodes only the leaves. A value that is just a Buffer is copied by `RawReader`. All other values go to the codec.
+ * Speeds up the decoding of the events stored in streams. These are plain MessagePack with all their keys, because each
+ * must be readable on its own. Most have the same *layout*: they differ only in their leaves, such as numbers and
+ * strings. So a reader is compiled for each frequent layout, which compares the bytes of the keys and decodes only the
+ * leaves. A value that is just a Buffer is copied by `RawReader`. All other values go to the codec.
  */
 export class LayoutDecoder {
   readonly #codec: StoredCodec;
@@ -33,6 +34,10 @@ export class LayoutDecoder {
   /** The compiled readers, newest first. */
   #layouts: readonly LayoutReader[] = [];
   #misses = 0;
+  /**
+   * Number of unmatched values at which the next layout is compiled. It is infinite if code generation is not allowed
+   * (`isGenerating` is false).
+   */
   #missesNeeded: number;
 
   constructor(codec: StoredCodec, isGenerating: boolean) {

@@ -1,3 +1,9 @@
+/**
+ * Decodes long values from other nodes without blocking the event loop, and without reordering the values of an RSocket
+ * stream. A long value is decoded in slices of a few milliseconds, and later values wait behind it. This applies only
+ * to a *self-contained* value, which needs no definitions sent earlier: its first byte is `plainByte` or `inlineByte`.
+ * An *edge* is a node or cluster in another place, and its *hub* is the cluster to which it sends.
+ */
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { PayloadView } from '../../base/payload-view.js';

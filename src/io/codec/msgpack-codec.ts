@@ -55,10 +55,16 @@ export function createViewingCodec(): Codec {
 export const shapesCapability = 'shapes-1';
 
 /**
- * MessagePack, implemented with msgpackr. The first byte of a value selects the form of the rest: objects as maps (the
- * common case), objects as records defined inline (when the value contains a `Map`), records that the lane has defined,
- * or a shape that the lane has defined. Values that are not data are converted or rejected first, and received bytes
- * are validated before they are decoded.
+ * The built-in codec: MessagePack, implemented with msgpackr. Values that are not data are converted or rejected first,
+ * and received bytes are validated before they are decoded.
+ *
+ * The first byte of a value selects the form of the rest:
+ * - objects as maps, which is the common case;
+ * - objects as *records* (msgpackr's numbered lists of keys) that are defined inline, when the value contains a `Map`;
+ * - records that the *lane* has defined, where a lane is the stream of events from one node to another;
+ * - a *shape* that the lane has defined, which fixes the keys and the types of a whole value.
+ *
+ * This class handles the first two forms itself, and creates the encoders and decoders for lanes.
  */
 class MsgpackCodec implements LaneCodec, MsgpackForms {
   readonly name = 'application/msgpack';

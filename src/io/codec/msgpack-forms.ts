@@ -1,3 +1,9 @@
+/**
+ * The forms of the built-in MessagePack encoding, and thin wrappers around msgpackr. The first byte of each value names
+ * its form. A *record* is a numbered list of keys, so that an object is sent as that number and its values. A *lane* is
+ * the stream of events from one node to another, on which definitions are sent once and then referred to. The plain and
+ * inline forms need no such definitions, and are called *self-contained*.
+ */
 import { type Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, REUSE_BUFFER_MODE } from 'msgpackr';
 import { type ByteWriter, retainedBytesMax } from '../../base/bytes.js';
 import { ClusterError } from '../../base/errors.js';
@@ -29,7 +35,10 @@ export const plainByte = 0;
 export const inlineByte = 1;
 /** Form byte for objects written as records that the lane has defined. */
 export const sharedByte = 2;
-/** Form byte for a value of a shape that the lane has defined. See `shape-encoder.ts`. */
+/**
+ * Form byte for a value of a shape that the lane has defined. A shape fixes the keys and the types of a whole value, so
+ * only its leaves are sent.
+ */
 export const compiledByte = 3;
 
 /** The msgpackr options of all forms: preserve types, copy received bytes, and ignore `toJSON`. */

@@ -1,3 +1,10 @@
+/**
+ * Encodes and decodes events for *lanes*, the long-lived streams of events from one node to another. Most events repeat
+ * the same keys, so a lane sends the keys once as a *definition*, and later values refer to them by number. A
+ * definition is either a *record*, which is the key list of one object, or a *shape*, which has the keys and types of a
+ * whole value. A *self-contained* value needs no definition. The first byte of each value (its form byte) says which
+ * encoding it uses.
+ */
 import { Packr } from 'msgpackr';
 import { ByteReader, ByteWriter, retainedBytesMax } from '../../base/bytes.js';
 import { type CheckWide, isData } from '../../base/data.js';

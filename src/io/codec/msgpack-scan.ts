@@ -6,8 +6,9 @@ import { isEnvelopeAt } from './class-envelope.js';
  * fit into the bytes, that nesting is bounded, that every type is valid for data, and that no key is `__proto__`.
  * `weigh` runs the same scan to estimate the heap size of the decoded value.
  *
- * Records are those of msgpackr: a byte from 0x40 to 0x7f refers to a list of keys, which the lane has defined earlier
- * or the value defines inline (0xd4 0x72 id, keys, first values).
+ * Records are those of msgpackr: a byte from 0x40 to 0x7f refers to a list of keys. Either the lane (the stream of
+ * events from one node) has defined that list earlier, or the value defines it inline (0xd4 0x72 id, keys, first
+ * values). A token is the type byte that begins each value.
  *
  * Each private step returns an error message, or `undefined` on success. The scanner is reusable: `scan` resets its
  * state, and afterwards the public fields describe the scanned value.

@@ -1,3 +1,8 @@
+/**
+ * Attaches the MessagePack bytes of a long value to the message that contains it. The value can then be encoded
+ * beforehand, in slices that do not block the event loop. Encoding the message later only has to write its small
+ * remainder around those bytes.
+ */
 import { finishNow } from '../../base/time/slices.js';
 import { type PackedPart, packInSlices } from './sliced-writer.js';
 

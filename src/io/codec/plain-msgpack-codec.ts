@@ -9,8 +9,9 @@ import { MsgpackScanner, plainMode } from './msgpack-scan.js';
 import { packForeignInSlices } from './sliced-writer.js';
 
 /**
- * MessagePack as other programs read and write it: no form byte, and maps for objects and `Map`s alike, which come back as objects.
- * Values without a type in MessagePack (`Set`, a bigint beyond 64 bits, `undefined` inside a value) use msgpackr's extensions.
+ * MessagePack as other programs read and write it. Unlike the encoding between nodes, it has no leading byte that names
+ * a form. Objects and `Map`s are both written as maps, and come back as objects. Values without a type in MessagePack
+ * (`Set`, a bigint beyond 64 bits, `undefined` inside a value) use msgpackr's extensions.
  */
 export function createPlainMsgpackCodec(): Codec {
   return new PlainMsgpackCodec();

@@ -1,3 +1,7 @@
+/**
+ * A fast path of the built-in MessagePack codec for values that are just a byte array, called *raw* values. An encoded
+ * value begins with a form byte, which is always `plainByte` here. The MessagePack type byte (the token) follows it.
+ */
 import type { ByteWriter } from '../../base/bytes.js';
 import { gcTrigger } from './gc-trigger.js';
 import { plainByte } from './msgpack-forms.js';

@@ -3,9 +3,12 @@ import { generate } from './generate.js';
 import { FastPathGate } from './fast-path-gate.js';
 
 /**
- * Fast path for decoding values in which all objects are records that the lane has defined. It validates and builds in
- * one pass, while the general path first needs a pass of `MsgpackScanner`. It bails out on anything uncommon, including
- * malformed bytes. The general path then decodes the value or reports the error.
+ * Fast path for decoding the MessagePack events of a lane, which is the stream of events from one node. It handles
+ * values in which all objects are *records*: the sender has defined their key lists earlier, and now sends only the
+ * number of the list and the values.
+ *
+ * It validates and builds in one pass, while the general path first needs a pass of `MsgpackScanner`. It bails out on
+ * anything uncommon, including malformed bytes. The general path then decodes the value or reports the error.
  */
 export class RecordReader {
   readonly #isGenerating: boolean;
@@ -135,7 +138,7 @@ export class RecordReader {
     let bits = 0;
     for (let at = start; at < end; at += 1) bits |= this.#bytes[at] ?? 0;
     if (bits > 0x7f) return utf8Slice.call(this.#bytes, start, end);
-    // A sliced string keeps the whole run in memory, so only short values use one.
+    // A substring keeps the whole `#run` in memory, so only short values use it.
     if (this.#end - this.#start > runBytesMax) return latin1Slice.call(this.#bytes, start, end);
     if (this.#run === '') this.#run = latin1Slice.call(this.#bytes, this.#start, this.#end);
     return this.#run.slice(start - this.#start, end - this.#start);

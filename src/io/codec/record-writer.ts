@@ -5,8 +5,11 @@ import { sharedByte } from './msgpack-forms.js';
 import { FastPathGate } from './fast-path-gate.js';
 
 /**
- * Fast path for encoding values in which all objects are records that the lane has defined, in msgpackr's format. It
- * validates and writes in one pass, while the general path first checks that the value is data, then looks up each
+ * Fast path for encoding events as MessagePack for a lane, which is the stream of events to one node. It handles values
+ * in which all objects are *records* in msgpackr's format: their key lists were defined earlier, so only the number of
+ * the list and the values are written.
+ *
+ * It validates and writes in one pass, while the general path first checks that the value is data, then looks up each
  * record key by key, and then copies the result. It bails out on anything uncommon, including values that are not data,
  * and the general path handles those.
  *
@@ -247,7 +250,7 @@ export class RecordWriter {
   }
 }
 
-/** A record of the lane. */
+/** A defined record. `token` is the byte that refers to it, and `places` has a prediction for the value of each key. */
 interface KnownRecord {
   readonly token: number;
   readonly keys: readonly string[];

@@ -13,7 +13,9 @@ import { FastPathGate } from './fast-path-gate.js';
 
 /** The encoder that owns a `ShapeCache`. */
 export interface ShapeCacheHost {
-  /** Adds a definition, which every lane will carry. Returns the number of definitions. */
+  /**
+   * Adds a definition, which is sent to each peer before any value that needs it. Returns the number of definitions.
+   */
   define(bytes: Uint8Array): number;
   /** False for a value that must be converted or rejected, which no shape can write. */
   isData(value: unknown): boolean;
@@ -22,7 +24,10 @@ export interface ShapeCacheHost {
 }
 
 /**
- * The numbered shapes of this node, each with a compiled writer.
+ * Speeds up the encoding of events by compiling a writer for each frequent *shape*: the keys of an object with the
+ * types of their values, such as `{ id: text, power: float }`. A shape is sent to peers once under a number, and later
+ * values carry only that number and their leaves. The *signature* of a shape is its keys without the types. The *tail*
+ * is the end of an encoded value, which holds long strings and untyped leaves.
  *
  * A value is first tried with the writer of the previous value, and then with the writers that have the same first key.
  * If none accepts it, its shape is computed. A shape that repeats gets a number and a writer. A known shape whose

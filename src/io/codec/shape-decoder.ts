@@ -1,3 +1,9 @@
+/**
+ * Decodes events that were sent by *shape*: the sender has defined their keys and types once, and now sends only the
+ * leaves. After a two-byte header, such a value has three sections. The *columns* have a fixed size: numbers, booleans
+ * and the lengths of strings. The *run* holds the short Latin-1 strings back to back. The *tail* holds the other
+ * strings, whose column is `inTailMark`, and the leaves of type `any`.
+ */
 import { generate } from './generate.js';
 import { layoutOf, type ObjectShape, type ShapeLayout, type ShapeNode, inTailMark } from './shape.js';
 import { anyTag } from './shape-encoder.js';
@@ -46,8 +52,7 @@ type ReadPart<Value> = (bytes: Uint8Array, start: number, end: number) => Value;
 const readUtf8: ReadPart<string> = (bytes, start, end) => utf8Slice.call(bytes, start, end);
 
 /**
- * Reads the tail of a shape value (see `shape-encoder.ts`) with bounds checks. `isDone` is true if the tail was valid
- * and has been read completely.
+ * Reads the tail of a value with bounds checks. `isDone` is true if the tail was valid and has been read completely.
  */
 export class TailReader {
   readonly #unpack: ReadPart<unknown>;
@@ -180,6 +185,9 @@ const sightingsNeeded = 8;
 const noBytes = new Uint8Array(0);
 const { latin1Slice, utf8Slice } = Buffer.prototype;
 
+/**
+ * The progress of `literalOf`: `leaf` is the index of the next leaf in `offsets`, and `text` that of the next string.
+ */
 interface Cursor {
   readonly offsets: readonly number[];
   leaf?: number;

@@ -1,3 +1,8 @@
+/**
+ * Generates a specialized JavaScript encoder for each frequent *shape* of event. A shape is the keys of an object with
+ * the types of its leaves, such as `{ id: text, power: float }`. Peers receive it once under a number, so that each
+ * value needs only that number and its leaves.
+ */
 import { ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.js';
 import { isData } from '../../base/data.js';
 import { checkWidth } from './data-codec.js';

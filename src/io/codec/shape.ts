@@ -1,3 +1,10 @@
+/**
+ * Shapes are the fastest encoding of events between nodes. The sender defines the keys and types of a frequent value
+ * once, and then sends only the leaves. This file infers shapes from values, and serializes their definitions.
+ *
+ * An encoded value has a header and three sections: the *columns*, with a fixed size for each leaf; the *run*, with the
+ * short strings back to back; and the *tail*, with everything else.
+ */
 import { type ByteReader, ByteWriter } from '../../base/bytes.js';
 import { isWellFormed } from '../../base/text.js';
 
@@ -26,7 +33,7 @@ export interface ShapeLeaf {
   readonly offset: number;
 }
 
-/** The layout of the bytes of a shape; see `shape-encoder.ts`. */
+/** The position of each leaf's column in the encoded values of a shape. */
 export interface ShapeLayout {
   readonly leaves: readonly ShapeLeaf[];
   /** Size of the header and the columns, which every value of the shape has. */
