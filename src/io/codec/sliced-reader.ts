@@ -1,3 +1,11 @@
+/**
+ * Decodes long values from other nodes without blocking the event loop. The work is a generator that yields after every
+ * few milliseconds (a slice).
+ *
+ * An encoded value begins with a *form byte*, which says how its objects are written: as MessagePack maps (`plainByte`)
+ * or as *records*. A record is msgpackr's numbered list of keys. It is defined either inside the value (`inlineByte`)
+ * or earlier on the *lane* (`sharedByte`), which is the stream of events from one node.
+ */
 import { createNumberList, numberListMin } from '../../base/collections/number-list.js';
 import { dataDepthMax } from '../../base/data.js';
 import { ClusterError } from '../../base/errors.js';
@@ -42,7 +50,10 @@ export function findDecodedSize(value: unknown): number | undefined {
   return typeof value === 'object' && value !== null ? sizes.get(value) : undefined;
 }
 
-/** Records the size of a value that no reader has decoded as a whole, such as a shape with large parts. */
+/**
+ * Records the size of a value that no `SlicedReader` has decoded as a whole, for `findDecodedSize`. An existing entry
+ * is kept.
+ */
 export function setDecodedSize(value: unknown, bytes: number): void {
   if (typeof value === 'object' && value !== null && !sizes.has(value)) sizes.set(value, bytes);
 }

@@ -1,3 +1,11 @@
+/**
+ * Encodes long values as MessagePack without blocking the event loop. The work is a generator that yields after every
+ * few milliseconds (a slice).
+ *
+ * A value for another node begins with a *form byte*, which says how its objects are written: as maps (`plainByte`), or
+ * as *records* (`inlineByte`). A record is msgpackr's numbered list of keys, which the value defines at its first use.
+ * Both forms are *self-contained*: they need nothing that was sent earlier.
+ */
 import { Packr } from 'msgpackr';
 import { ByteWriter } from '../../base/bytes.js';
 import { isData, isPlainObject } from '../../base/data.js';

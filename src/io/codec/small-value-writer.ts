@@ -7,9 +7,9 @@ const stringLengthMax = 255;
 const refused = -1;
 
 /**
- * Fast path for typical events: small plain objects with numbers, booleans and short ASCII strings. The output is that
- * of the MessagePack codec, which traverses a value three times and allocates a buffer for it. This writer validates
- * and writes in one pass, into a reused buffer.
+ * Fast path for encoding the typical events that a stream records: small plain objects with numbers, booleans and short
+ * ASCII strings. The output is that of the MessagePack codec, which traverses a value three times and allocates a
+ * buffer for it. This writer validates and writes in one pass, into a reused buffer.
  */
 export class SmallValueWriter {
   readonly #bytes = new Uint8Array(bytesMax);

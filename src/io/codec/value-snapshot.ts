@@ -9,9 +9,10 @@ const [nestedSteps, copySteps, bytesPerStep] = [3, 16, 256];
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Detects whether a value has been mutated, several times faster than encoding it again. It is a flat list of the
- * value's parts in traversal order, which `matches` compares with a new traversal. Strings and objects are stored by
- * reference, and only the contents of byte arrays are copied.
+ * Detects whether a value has been mutated, several times faster than encoding it again. The cache of encoded large
+ * values (`known-bytes.ts`) uses it to check that the cached bytes are still valid. A snapshot is a flat list of the
+ * value's parts (its keys, items and nested values) in traversal order, which `matches` compares with a new traversal.
+ * Strings and objects are stored by reference, and only the contents of byte arrays are copied.
  */
 export class ValueSnapshot {
   /**
@@ -31,8 +32,8 @@ export class ValueSnapshot {
   #otherAt = 0;
 
   /**
-   * Takes a snapshot in slices. A value that contains a class instance never matches, nor does one in which a part
-   * changes after it was visited.
+   * Takes a snapshot, and yields after every few milliseconds of work (a slice). A value that contains a class instance
+   * never matches, nor does one in which a part changes after it was visited.
    */
   static *take(value: object): Sliced<ValueSnapshot> {
     const snapshot = new ValueSnapshot();
@@ -170,7 +171,10 @@ export class ValueSnapshot {
     return isSame;
   }
 
-  /** A separate loop for arrays of unboxed numbers. See `isNumberList`. */
+  /**
+   * A separate loop for arrays of unboxed numbers. If the same code also saw other arrays, V8 would box all their
+   * numbers.
+   */
   #matchesNumbers(items: readonly unknown[]): boolean {
     const [numbers, start] = [this.#numbers, this.#numberAt];
     this.#numberAt += items.length;

@@ -1,3 +1,9 @@
+/**
+ * Remembers which objects are *wide*, which means that they have thousands of fields. Merely listing their keys blocks
+ * the event loop. The codec marks them when it reads or writes a long value, and its fast paths then skip them without
+ * counting their keys again.
+ */
+
 /** Number of fields from which an object is *wide*. Listing fewer keys takes up to about a millisecond. */
 const wideFields = 4096;
 

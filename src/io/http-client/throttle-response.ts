@@ -2,9 +2,10 @@ import type { Socket } from 'node:net';
 import type { TurnBudget } from '../../base/time/turn-budget.js';
 
 /**
- * Delays the next response on this socket until `budget` allows it. Node.js would parse all available responses in one
- * turn, and a server that recovers sends hundreds together. The socket is not read in the meantime, so a reset that
- * follows the response cannot overtake it.
+ * Delays the next response on this socket until `budget` allows it. The budget limits how many responses are read in
+ * one turn (iteration) of the event loop. Node.js would parse all available responses in one turn, and a server that
+ * recovers sends hundreds together. The socket is not read in the meantime, so a reset that follows the response cannot
+ * overtake it.
  */
 export function throttleResponse(socket: Socket, budget: TurnBudget): void {
   const inherited: Socket = Object.getPrototypeOf(socket);

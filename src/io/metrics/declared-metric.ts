@@ -26,7 +26,10 @@ export interface DeclaredCounter<Label extends string> {
   readonly help: string;
   /** Returns the series with these labels. Code on a per-message path should cache it. */
   in<Given extends Labels<Label>>(metrics: Metrics, ...labels: LabelArguments<Label, Given>): Counter;
-  /** Creates a reading for `CounterMetrics`. The keys of `events` become the label `event`. */
+  /**
+   * Packages current totals for `CounterMetrics`, which copies a module's plain counters to the metrics periodically.
+   * The keys of `events` become the label `event`.
+   */
   reading<Given extends Labels<Exclude<Label, 'event'>>>(
     events: 'event' extends Label ? Readonly<Record<string, number>> : never,
     ...labels: LabelArguments<Exclude<Label, 'event'>, Given>
@@ -40,7 +43,7 @@ export interface DeclaredGauge<Label extends string> {
   readonly help: string;
   /** Returns the series with these labels. Code on a per-message path should cache it. */
   in<Given extends Labels<Label>>(metrics: Metrics, ...labels: LabelArguments<Label, Given>): Gauge;
-  /** Creates a reading for `CounterMetrics`. */
+  /** Packages the current value for `CounterMetrics`, which copies it to the metrics periodically. */
   reading<Given extends Labels<Label>>(value: number, ...labels: LabelArguments<Label, Given>): GaugeReading;
 }
 

@@ -1,3 +1,8 @@
+/**
+ * Updates metrics lazily. Many modules keep plain counters, and register an *update*: a function that copies them to
+ * the `Metrics`. The node's built-in metrics run the updates just before they are read. An implementation that a
+ * program has supplied gives no such signal, so a timer runs its updates.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
 import { onGrid } from '../../base/time/grid.js';

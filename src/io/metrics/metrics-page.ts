@@ -1,3 +1,8 @@
+/**
+ * Builds the Prometheus response of `/metrics`, within a size limit and without blocking the event loop. When several
+ * processes serve one page, each formats its own metrics within an equal share of the limit, and the results are
+ * merged. A *family* is all series with one metric name.
+ */
 import { buildCommit } from '../../base/build-commit.js';
 import type { Clock } from '../../base/clock.js';
 import { textToBytes, utf8Length } from '../../base/text.js';

@@ -1,3 +1,7 @@
+/**
+ * Formats metrics in the text format of Prometheus. A *family* is one metric name, and a *series* is its value for one
+ * set of labels.
+ */
 import type { MetricLabels } from './api.js';
 
 /** All series of one name. */

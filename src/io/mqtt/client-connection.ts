@@ -14,8 +14,10 @@ export interface ClientOwner<Token> extends ClientEffects<Token>, Pick<Connectio
 }
 
 /**
- * Drives a `ClientMachine` over a connection. The owner publishes and subscribes through `machine`, and then calls
- * `flush`.
+ * An outgoing MQTT connection, as bridges and simulated devices use it. It connects a `ClientMachine`, which implements
+ * the protocol without I/O, to a socket and a timer. The owner publishes and subscribes through `machine`, and then
+ * calls `flush`. `Token` is a value that the owner passes with each message, and gets back when that publish has
+ * completed.
  */
 export class ClientConnection<Token> {
   readonly machine: ClientMachine<Token>;

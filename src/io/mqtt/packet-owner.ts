@@ -1,8 +1,9 @@
 import type { PeerCertificate } from '../transport/connections.js';
 
 /**
- * Serves MQTT clients at the packet level, as a broker does: it parses and writes packets and enforces the protocol.
- * The listener splits the byte stream into packets, and limits connections, time and memory.
+ * The interface between an MQTT listener, which owns the sockets, and the broker. The listener splits the byte stream
+ * into packets, and limits connections, time and memory. The broker implements `PacketOwner`: it parses and writes
+ * packets and enforces the protocol.
  */
 export interface PacketOwner {
   /**
@@ -25,7 +26,10 @@ export interface PacketConnection {
    * True while more bytes are buffered for the client than the listener allows. `onDrain` is called once they are sent.
    */
   readonly isFull: boolean;
-  /** True if received packets have not been passed to the owner yet. They outlive the connection for a limited time. */
+  /**
+   * True if there is a backlog: received packets that have not been passed to the owner yet. They outlive the
+   * connection for a limited time.
+   */
   readonly hasBacklog: boolean;
   /** True if the client has closed its side. On a busy node, `closed` can become true much later. */
   readonly wasClosedByPeer?: boolean;

@@ -1,3 +1,8 @@
+/**
+ * Controls which `AsyncLocalStorage` stores a callback sees. Node.js passes them on from the code that created a timer
+ * or socket. A node shares its timers and connections among many requests, so the context of the first request would
+ * otherwise leak into all later ones.
+ */
 import { AsyncResource, executionAsyncId } from 'node:async_hooks';
 
 /** A snapshot of the stores of all `AsyncLocalStorage` instances. */
@@ -40,8 +45,8 @@ function canDerive(): boolean {
 const isDerivable = canDerive();
 
 /**
- * Creates a context that belongs to no request. It is cheap enough to use for each call and event that arrives on a
- * link.
+ * Creates a context that belongs to no request. It is cheap enough to use for each call and event that arrives from
+ * another node.
  */
 export function createEmptyContext(): AsyncContext {
   return isDerivable ? new DerivedContext() : rootContext.runInAsyncScope(captureContext);

@@ -1,3 +1,8 @@
+/**
+ * The production implementation of `Clock`, through which a node reads the time and sets its timers. Much of this file
+ * exists so that a node keeps working in a user's tests that install fake timers. A *turn* is one iteration of the
+ * event loop.
+ */
 import { performance as ownPerformance } from 'node:perf_hooks';
 import timers from 'node:timers';
 import { promisify } from 'node:util';
@@ -147,8 +152,8 @@ export class NodeClock implements Clock {
   };
 
   /**
-   * Drains the queue twice, so that a link still sends in this turn what a lane wrote during the first pass. Callbacks
-   * queued after that wait for the next turn, so that they cannot starve I/O.
+   * Drains the queue twice. The bus writes its batched events during the first pass, and the connection can then still
+   * send them in this turn. Callbacks queued after that wait for the next turn, so that they cannot starve I/O.
    */
   readonly #endTurn = (): void => {
     try {

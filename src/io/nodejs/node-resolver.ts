@@ -8,8 +8,8 @@ import type { Address } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 
 /**
- * Resolves seeds and host names through the operating system's resolver, environment variables and files. Caches
- * nothing.
+ * Resolves host names and seeds, which are the addresses at which a node joins the cluster. It uses the operating
+ * system's resolver, environment variables and files, and caches nothing.
  */
 export class NodeResolver implements HostResolver {
   readonly #environment: Readonly<Record<string, string | undefined>>;

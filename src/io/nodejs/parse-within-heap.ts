@@ -7,8 +7,9 @@ import { shareOfHeap } from '../../base/heap-table.js';
 import { readHeapLimit } from './read-heap.js';
 
 /**
- * `parseJson` for a payload whose memory use has not been estimated yet. Throws `too-large` if the parsed value would
- * exceed the `decodedValue` share of the heap.
+ * Parses the JSON of a payload whose memory use has not been estimated yet. JSON with many small objects takes far more
+ * heap than its text. Throws `too-large` if the result would exceed the fraction of the heap that one decoded value may
+ * use.
  */
 export function parseWithinHeap(text: string, heapLimitBytes: number = readHeapLimit()): unknown {
   const bytesMax = shareOfHeap('decodedValue', heapLimitBytes);
@@ -17,8 +18,8 @@ export function parseWithinHeap(text: string, heapLimitBytes: number = readHeapL
 }
 
 /**
- * Like `parseWithinHeap`, but yields between slices. Returns `undefined` on any problem; the caller then falls back to
- * `parseWithinHeap`, which returns the value or throws the proper error.
+ * Like `parseWithinHeap`, but yields regularly, so that a long text does not block the event loop. Returns `undefined`
+ * on any problem; the caller then falls back to `parseWithinHeap`, which returns the value or throws the proper error.
  */
 export function* findJsonInSlices(text: string): Sliced<unknown> {
   yield;

@@ -12,9 +12,10 @@ export interface HostSources {
 }
 
 /**
- * Chooses the address at which other nodes reach this machine: the source address of the route to a seed. Without such
- * a route, it takes the best-ranked address. Bridges of containers and virtual machines rank low, because they have the
- * same address on every machine.
+ * Chooses the address at which other nodes reach this machine: the source address of the route to a seed, which is an
+ * address at which the node joins the cluster. Without such a route, it takes the best-ranked address, where rank 0 is
+ * best. Network bridges of containers and virtual machines rank worse, because they have the same address on every
+ * machine.
  */
 export async function findPublicHost(seeds: readonly string[], sources: HostSources): Promise<string> {
   const candidates = listCandidates(sources.interfaces());

@@ -1,9 +1,16 @@
+/**
+ * Measures the memory of this process, so that a node can size its limits and reject work before it runs out of heap.
+ */
 import { totalmem } from 'node:os';
 import { constants, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { readField } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 
+/**
+ * One measurement of the heap. `liveBytes` is the estimated size of the live objects. `isOld` means that the major GC
+ * on which that estimate rests was not recent.
+ */
 type HeapReading = { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean };
 
 const listeners = new Set<(reading: HeapReading) => void>();

@@ -113,8 +113,8 @@ export class RepeatLimitLogger implements Logger {
     }
     const { handlerStack, ...fields } = entry.fields;
     series.last = { ...entry, fields };
-    // Always print an entry with a stack. `StackLimit` has let it through, so it may be a different bug with the same
-    // message.
+    // Always print an entry with `handlerStack`, the stack of an error in a program's handler. `StackLimit` has already
+    // rate-limited those, so it may be a different bug with the same message.
     if (isNew(series, series.last) || handlerStack !== undefined) this.#print(entry);
     else series.repeats += 1;
   }

@@ -152,6 +152,10 @@ interface Watch {
  */
 const pollIntervalMs = 450;
 
+/**
+ * Returns the *stamp* of some files: a string that changes when any of them does. An unreadable file contributes its
+ * error message.
+ */
 async function stampOf(paths: readonly string[]): Promise<string> {
   const stamps = paths.map((path) =>
     stat(path).then(({ ino, size, ctimeMs }) => `${ino} ${size} ${ctimeMs}`, errorText),

@@ -36,6 +36,10 @@ export class DatabasePool {
   readonly #options: PoolOptions;
   readonly #busy = new Set<PoolEntry>();
   readonly #idle: PoolEntry[] = [];
+  /**
+   * The calls that wait for a connection, oldest first. Each receives its connection, or `undefined` if the pool is
+   * closed.
+   */
   readonly #waiting = new Set<(entry: PoolEntry | undefined) => void>();
   #isClosed = false;
 

@@ -32,7 +32,8 @@ export const uncheckedTls: ConnectTls = { rejectUnauthorized: false };
 const cancelIdleTimeoutMs = 2000;
 
 /**
- * Manages the sockets behind one `ConnectionHandle`: one per login attempt, and one for a cancel request.
+ * Manages the sockets of one connection to MySQL or PostgreSQL: one per login attempt, and one for a cancel request.
+ * The owner of the connection sees only the `ConnectionHandle`.
  *
  * Destroying the handle cancels the running statement. A server does not notice a closed socket while a statement waits
  * for a lock, so without the cancel request each retry would leak a session.

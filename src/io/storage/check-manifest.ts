@@ -1,3 +1,8 @@
+/**
+ * Validates a node's data directory when it is opened. Its *manifest* is the file `scalebus.json`, which names the
+ * format of the directory, the release that created it, and the node that last used it. A second file holds a backup of
+ * the manifest.
+ */
 import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
@@ -20,7 +25,7 @@ interface Opener {
   readonly nodeName?: string;
 }
 
-/** The result of reading one of the `manifestFileNames`: its manifest, or the error. */
+/** The result of reading one of the manifest files: the parsed manifest (`sign`) with its text, or the error. */
 type ManifestFile =
   | { readonly sign: DirectoryManifest; readonly text: string }
   | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
@@ -84,8 +89,8 @@ function checkFormat({ format, writtenBy }: DirectoryManifest): void {
 }
 
 /**
- * Logs that the main manifest is corrupt. Throws unless the backup manifest or the state log proves that the directory
- * is ours, because the file might belong to the user.
+ * Logs that the main manifest is corrupt. Throws unless the backup manifest or the log of the state store (`$state`,
+ * which is `%24state` on disk) proves that the directory is ours, because the file might belong to the user.
  */
 async function reportCorruption(
   files: Files,

@@ -1,3 +1,8 @@
+/**
+ * Opens and closes the directory in which a node stores everything that survives a restart. It holds append-only logs,
+ * and the *state store*, a key-value store that is itself kept in the log `$state`. The *manifest* is a small file with
+ * the format of the directory and the name of its node.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import { createSerializer } from '../../base/time/serializer.js';
@@ -41,7 +46,9 @@ export interface DataDirectory {
   readonly isNew: boolean;
   /** Pauses all writes, for a backup. */
   readonly pause: () => DirectoryPause;
+  /** Whether free disk space has fallen to the level `low` or below. */
   readonly isLow: () => boolean;
+  /** Polls how many bytes can be written before logs drop or reject records. */
   readonly readHeadroom: () => Promise<DiskHeadroom>;
   readonly readSpeed: () => DiskSpeed;
   /** Flushes everything and releases the directory's lock. */
@@ -116,6 +123,10 @@ async function lockDirectory(
   return { unlock: () => serialize(unlock), renewFolder: () => serialize(renew) };
 }
 
+/**
+ * Opens the state store with its two safeguards. `mark` records the end of its log in a separate file, so that a lost
+ * tail is detected. `check` rereads the log in the background, and rewrites it if it is corrupt.
+ */
 async function openState(
   logs: LogStore,
   { files, clock, logger }: DataDirectoryDeps,

@@ -1,4 +1,8 @@
-/** During a grace period, a log hides the records that its new limits would delete. A `Log` that a program implements never hides any. */
+/**
+ * Access to the hidden records of a log. When its retention limits are tightened, a log does not delete the excess
+ * records immediately. During a grace period it only hides them: they stay on disk, but `first` and `read` skip them. A
+ * `Log` that a program implements never hides any.
+ */
 import type { Log, LogReader } from './log.js';
 
 /** Sequence of the oldest record that a log retains. The records from there to `first` are hidden. */

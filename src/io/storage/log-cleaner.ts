@@ -29,8 +29,10 @@ interface Draft {
 }
 
 /**
- * Compacts a log. It copies the needed records of complete segments into a new file, merging small segments, and then
- * swaps that file in. It works in short steps, so appends and reads continue meanwhile.
+ * Compacts a log to reclaim the disk space of records that are no longer needed, as decided by the caller's filter. A
+ * log is a series of files (segments) of records, which are numbered by their sequence. The cleaner copies the needed
+ * records of complete segments into a new file, merging small segments, and then swaps that file in. It works in short
+ * steps, so appends and reads continue meanwhile.
  */
 export class LogCleaner {
   readonly #log: LogContext;

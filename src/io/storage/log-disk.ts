@@ -14,12 +14,20 @@ export interface LogDiskEvents {
   writeFailed(error: DiskErrorCode): void;
   synced(): void;
   syncFailed(error: DiskErrorCode): void;
+  /** More records may have become written or synced. */
   advanced(): void;
+  /** The records from the sequence `from` on could not be stored. */
   dropped(from: number, error: DiskErrorCode, cause: unknown): void;
+  /** A sync has failed, so acknowledged records from `from` on may not survive a power failure. */
   durabilityLost(from: number, cause: unknown): void;
 }
 
-/** Performs the I/O that a `LogWriter` requests: it creates, writes and syncs segment files. */
+/**
+ * Performs the file I/O for appending to a log. `LogWriter` is a state machine that only decides what to write and
+ * sync. This class creates, writes and syncs the files of the log (its segments), and reports the results through
+ * `LogDiskEvents`. A segment with `replaces` is written as a temporary file, and supersedes older files once it is
+ * synced and renamed. Syncs pass through `shared.gate`, a semaphore for all logs of the node.
+ */
 export class LogDisk implements WriterEffects {
   readonly #log: LogContext;
   readonly #events: LogDiskEvents;
@@ -129,8 +137,8 @@ export class LogDisk implements WriterEffects {
     } finally {
       const durationMs = clock.now() - begunAt;
       metrics.syncLatency?.record(durationMs);
-      // Subtract the time that the event loop was busy. That delay is not the disk's, and a leader handover would only
-      // add load.
+      // Subtract the time that the event loop was busy, because that delay is not the disk's. A node with a slow disk
+      // hands over the streams that it leads, which would only add load here.
       disk.noteSync(durationMs - ((clock.busyMs?.() ?? 0) - busyBeforeMs));
     }
   }

@@ -1,8 +1,16 @@
+/**
+ * Two operations on the end of an on-disk log: truncating it, and marking it as cleanly closed. A log is a series of
+ * files (segments) of records, which are numbered by their sequence. Truncation starts a new *generation*, which
+ * distinguishes the new records from the discarded ones with the same sequences.
+ */
 import { closingBytes, encodeClosing } from './machine/closing-mark.js';
 import { WriterSegment } from './machine/writer-segment.js';
 import type { LogContext } from './storage-context.js';
 
-/** The state of a log with no write in progress. `life` is its generation. */
+/**
+ * The state of a log with no write in progress. `first` is its oldest sequence, `next` the one that the next record
+ * gets, and `life` its generation.
+ */
 export interface IdleLog {
   readonly id: string;
   readonly first: number;

@@ -1,3 +1,4 @@
+/** Defaults and validation for the options of an append-only log on disk. A *segment* is one of the files of a log. */
 import {
   checkFunction,
   checkInteger,

@@ -1,3 +1,8 @@
+/**
+ * Reads an on-disk log from a given sequence (record number). A log is a series of files called *segments*, each of
+ * which holds checksummed *batches* of records. A *window* is a range of a file that was read into memory, and a *walk*
+ * (`SegmentWalk`) parses the batches in successive windows and skips corrupt bytes.
+ */
 import { assert, must } from '../../base/assert.js';
 import { batchHeaderBytes, type Checksum, segmentStart } from './machine/layout.js';
 import { readBatch } from './machine/read-batch.js';
@@ -162,7 +167,8 @@ export class SegmentLogReader implements LogReader {
 
   /**
    * Opens the segment that contains the position. Returns `undefined` if it was deleted or replaced meanwhile, so that
-   * the caller retries.
+   * the caller retries. The walk gets the checksum `seed` of the segment, and `life: 0` to accept batches of every
+   * generation.
    */
   async #open(): Promise<OpenSegment | undefined> {
     const { files, checksum, end } = this.#log;
@@ -184,8 +190,8 @@ export class SegmentLogReader implements LogReader {
   }
 
   /**
-   * Finds a batch that starts shortly before the position. It uses large reads, because scanning with the small
-   * `maxBytes` of a reader with little credit would be slow.
+   * Finds a batch that starts shortly before the position. It uses large reads, because scanning with a caller's small
+   * `maxBytes` would be slow.
    */
   async #seek(
     segment: Segment,

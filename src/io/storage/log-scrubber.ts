@@ -7,7 +7,7 @@ export interface LogScrubberDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
-  /** Names the log in warnings, such as `the log of this voter`. */
+  /** Names the log in warnings, such as `the stored state of this node`. */
   readonly subject: string;
   /** Rewrites the whole content from memory to new files, and deletes the old files. */
   readonly rewrite: () => Promise<void>;
@@ -28,8 +28,9 @@ const stepMs = 250;
 const stepBytes = 256 * 1024;
 
 /**
- * Scrubs a log in the background, so that corruption is found while the content is still in memory and the log can be
- * rewritten. Otherwise the log would be read only at the next start. Missing files trigger an immediate repair.
+ * Periodically rereads (scrubs) a log whose whole content is also in memory, such as that of the state store or of
+ * Raft. Corruption is thus found while the log can still be rewritten from memory. Otherwise the log would be read only
+ * at the next start. Missing files trigger an immediate repair.
  */
 export class LogScrubber {
   readonly #deps: LogScrubberDeps;

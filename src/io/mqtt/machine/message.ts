@@ -28,7 +28,10 @@ export class Message {
   readonly expiresAt: MonotonicMs | undefined;
   readonly publisher: string;
   readonly retainer: string | undefined;
-  /** Cache of encoded PUBLISH packets, set only if the message has several subscribers. See `write-publish.ts`. */
+  /**
+   * Cache of encoded PUBLISH packets for each protocol version and QoS, which `write-publish.ts` fills. It is set only
+   * if the message has several subscribers.
+   */
   templates: (Uint8Array | undefined)[] | undefined;
 
   constructor(fields: MessageFields) {

@@ -12,7 +12,10 @@ export type ConnectResult =
   | ConnectPacket
   | { readonly kind: 'refused'; readonly level: MqttLevel; readonly fault: PacketError | 'version' };
 
-/** Reads the first packet of a connection (MQTT 3.1, 3.1.1 and 5, section 3.1). See `openBody` for `lenient`. */
+/**
+ * Reads the first packet of a connection (MQTT 3.1, 3.1.1 and 5, section 3.1). `lenient` tolerates harmless mistakes of
+ * devices, such as trailing bytes or ill-formed UTF-8. The caller MUST then validate each string that it uses.
+ */
 export function readConnect(bytes: Uint8Array, lenient = false): ConnectResult {
   if (bytes[0] !== 0x10) return refuse(4, 'malformed');
   const reader = openBody(bytes, lenient);

@@ -1,3 +1,7 @@
+/**
+ * Reads the primitive fields of MQTT packets: strings, binary data and variable-length integers. A malformed field does
+ * not throw, but sets `reader.ok` to false. Numbers in parentheses are sections of the MQTT 5 standard.
+ */
 import { ByteReader, emptyBytes } from '../../../base/bytes.js';
 import { hashBytes } from '../../../base/hash.js';
 import { bytesToText, createTextDecoder } from '../../../base/text.js';

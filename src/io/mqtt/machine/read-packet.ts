@@ -17,9 +17,12 @@ import { type PropertyContext, readProperties } from './read-properties.js';
 export type PacketError = 'malformed' | 'protocol-error';
 
 /**
- * Parses one complete packet, including its header, from an admitted client. Performs all checks that the standard
- * requires of a server on the packet itself. Strings are copied; payloads share memory with `bytes`. See `openBody` for
- * `lenient`. More than `filtersMax` filters are a protocol error.
+ * Parses one complete MQTT packet, including its header, from a client that has logged in. Performs all checks that the
+ * standard requires of a server on the packet itself. Strings are copied; payloads share memory with `bytes`. More than
+ * `filtersMax` filters are a protocol error.
+ *
+ * `lenient` tolerates harmless mistakes of devices, such as trailing bytes or ill-formed UTF-8. The caller MUST then
+ * validate each string that it uses.
  */
 export function readPacket(
   bytes: Uint8Array,

@@ -96,6 +96,9 @@ function readConnackProperty(reader: ByteReader, id: number, found: Draft): bool
   return true;
 }
 
+/**
+ * Reads a numeric property. Returns whether its value is valid, or `undefined` if `id` is not one of these properties.
+ */
 function readFlagOrNumber(reader: ByteReader, id: number, found: Draft): boolean | undefined {
   switch (id) {
     case 0x01:

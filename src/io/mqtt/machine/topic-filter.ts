@@ -115,8 +115,9 @@ function isHiddenFromWildcard(wildcard = '', level = ''): boolean {
 }
 
 /**
- * Returns the recipient of a point-to-point topic: the client id in `$p2p/{clientId}/…` or, if `hasParents` is set, in
- * `{parent}/p2p/{clientId}`. The recipient always belongs to the topic's tenant. Returns `undefined` for any other
+ * Returns the recipient of a point-to-point topic, whose messages go to one client only. That is the client id in
+ * `$p2p/{clientId}/…` or, if `hasParents` is set (the broker's option `p2p`), in `{parent}/p2p/{clientId}`, where the
+ * parent is any first level. The recipient always belongs to the topic's tenant. Returns `undefined` for any other
  * topic.
  */
 export function findRecipient(topic: string, hasParents: boolean): string | undefined {

@@ -1,3 +1,8 @@
+/**
+ * Translates between MQTT topics and the topics of the cluster's event bus, on which MQTT messages appear below
+ * `/mqtt`. A tenant (a customer who shares the cluster) has its own subtree in both: `$tenant/acme/a` in MQTT is
+ * `/$tenant/acme/mqtt/a` on the bus.
+ */
 import { topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
 import { segmentToText, topicSegment } from '../../../base/topic.js';
 import { isTenantMqttTopic, mqttTenantsRoot } from '../../../base/tenant-names.js';

@@ -1,3 +1,8 @@
+/**
+ * Encodes the PUBLISH packets that the broker sends, so that a message with many subscribers is not encoded for each. A
+ * *template* is the whole encoded packet, cached on the message: one for MQTT 3 and one for MQTT 5, each with and
+ * without a packet identifier. `head` is the first byte of a packet, and 0x30 is a PUBLISH with QoS 0 and no flags.
+ */
 import { ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { textInto, utf8Length } from '../../../base/text.js';
 import type { Message } from './message.js';
@@ -47,7 +52,8 @@ const [firstTailIndex, payloadIndex] = [4, 8];
 
 /**
  * Writes a large PUBLISH as two parts: a prefix for this subscriber, and a tail that all subscribers share. Returns
- * `undefined` if `writePublish` is at least as cheap. `message` is either `routed` itself or a tenant's view of it.
+ * `undefined` if `writePublish` is at least as cheap. `routed` is the message that all subscribers share, and holds the
+ * cache. `message` is either the same object, or the variant of it that a tenant's client sees.
  */
 export function splitPublish(
   level: MqttLevel,
