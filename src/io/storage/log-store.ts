@@ -8,7 +8,13 @@ import { rewriteEnd } from './rewrite-end.js';
 import { SegmentLog } from './segment-log.js';
 import type { StorageContext } from './storage-context.js';
 
-/** Opens, recovers and tracks all logs of a data directory. One timer runs the periodic maintenance of all of them. */
+/**
+ * Opens, recovers and tracks all logs of a data directory. One timer runs the periodic maintenance of all of them.
+ *
+ * A log is a directory of append-only files, called segments, whose records are numbered by sequence. Each opening
+ * starts a new generation (`life`), so that a sequence that a crash lost and that is assigned again is not mistaken for
+ * a duplicate.
+ */
 export class LogStore implements Logs {
   readonly #context: StorageContext;
   /** Open logs by name. The value is `undefined` while a log is being opened or removed. */
@@ -37,7 +43,8 @@ export class LogStore implements Logs {
       );
       if (found.loss !== undefined) this.#reportLoss(name, found.loss);
       const opened = isClean(found) ? found : await this.#recoverTail(name, found, options);
-      // Only `skip` logs need a start marker. The others know from their snapshots where they must begin.
+      // The start marker is a file that records where the log begins, so that the deletion of its oldest segments is
+      // noticed. Only logs that skip corruption need one. The others know from their snapshots where they must begin.
       if (options.damage === 'skip') opened.files.useStartMarker(opened.note, opened.lostFrom);
       const parts = { name, shared: this.#context, segments: opened.files, options };
       const log = new SegmentLog(parts, opened, () => this.#logs.delete(name));
@@ -82,6 +89,7 @@ export class LogStore implements Logs {
     if (failed !== undefined) throw failed.reason;
   }
 
+  /** Reserves the name while a log is opened or removed. Throws if it is in use or the store is closed. */
   #claim(name: string): void {
     if (this.#isClosed) throw new ClusterError('stopped', 'the data directory is closed');
     if (this.#logs.has(name)) throw new ClusterError('in-use', `log ${name} is open already`);
@@ -119,9 +127,10 @@ export class LogStore implements Logs {
   }
 
   /**
-   * Corrects the time of the last append for a log with forwarded records (`hasOrigins`). Their age counts from their
-   * arrival, a time that a crash may have lost. They may have arrived just now, but not in the future. If the clock is
-   * behind a time that this node stored itself, the clock is wrong and the stored times are used.
+   * Corrects the time of the last append for a log with records that were copied from another log (`hasOrigins`). Their
+   * age counts from their arrival, a time that a crash may have lost, so retention by age assumes that they have just
+   * arrived. `ownMs` is the latest time that this node stored from its own clock. If the clock is behind it, the clock
+   * is wrong and the stored times are used.
    */
   #correctTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
     const wallMs = this.#context.clock.wallMs();

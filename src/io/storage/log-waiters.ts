@@ -1,7 +1,11 @@
 import type { LogWriter } from './machine/log-writer.js';
 import type { Durability } from './log.js';
 
-/** The pending `stored()` calls of one log, grouped by the durability that they wait for. */
+/**
+ * The pending `stored()` calls of one log, grouped by the durability that they wait for: `written` survives a crash of
+ * the process, `synced` survives a power failure, and "stored" means the durability that the log is configured with.
+ * `SegmentLog` calls `settle` whenever its writer has made progress.
+ */
 export class LogWaiters {
   readonly #writer: LogWriter;
   readonly #logDurability: Durability;
@@ -32,6 +36,7 @@ export class LogWaiters {
     return this.#synced !== undefined && !this.#synced.isEmpty;
   }
 
+  /** Called at the end of an event loop turn, so that later callers get a new promise. */
   endTurn(): void {
     this.#written?.endTurn();
     this.#stored?.endTurn();
@@ -45,6 +50,7 @@ export class LogWaiters {
     this.#synced?.settle(writer.syncedNext);
   }
 
+  /** Rejects all callers that wait for a record with the sequence `from` or later. */
   fail(from: number, error: Error): void {
     this.#written?.fail(from, error);
     this.#stored?.fail(from, error);

@@ -86,9 +86,10 @@ export interface LogOptions {
 }
 
 /**
- * @internal The retention limits during a grace period. Records within them stay on disk even when `first` moves past
- * them, and are readable again after reopening. With `isReadable`, the log's own limits do not move `first` past them
- * either. With `allowsTrim`, `trim` still deletes records as long as none is hidden.
+ * @internal The retention limits during a grace period, which is the time after a limit was lowered in which the
+ * earlier limit still protects the data. Records within these limits stay on disk even when `first` moves past them.
+ * They are then *hidden*, and are readable again after reopening. With `isReadable`, the log's own limits do not move
+ * `first` past them either. With `allowsTrim`, `trim` still deletes records as long as none is hidden.
  */
 export interface LogGrace extends Pick<LogRetention, 'ageMs' | 'bytes' | 'records'> {
   readonly isReadable: boolean;

@@ -21,8 +21,9 @@ export interface MissingFilesLog {
 const headersPerCheck = 4;
 
 /**
- * Detects segment files that were deleted or replaced externally. Writes to such a file succeed, so the log would not
- * notice otherwise.
+ * Detects that segments, the files of one log, were deleted or replaced by another program while the log is open.
+ * Writes to such a file succeed, so the log would otherwise keep acknowledging records that are gone after a restart.
+ * The log stops writing to a missing segment, and readers get its records as a gap.
  */
 export class MissingFiles {
   /** Listeners that are notified whenever missing files are detected. */

@@ -10,7 +10,10 @@ import type { LogLoss, LogOptions } from './log.js';
 import { readWindow } from './read-window.js';
 import { draftSuffix, type LogDirectory, type Segment, SegmentFiles } from './segment-files.js';
 
-/** The state of a log as recovered from its files. */
+/**
+ * The state of a log as recovered from its segment files. `first` is the sequence of the oldest record, and `next` is
+ * the sequence that the next record gets.
+ */
 export interface OpenedLog {
   readonly files: SegmentFiles;
   readonly id: string | undefined;
@@ -20,9 +23,12 @@ export interface OpenedLog {
   readonly life: number;
   readonly term: number;
   readonly timeMs: number;
-  /** See `SegmentEnd.hasOrigins`. Not set if the log has a closing mark, whose time is from this node's clock. */
+  /**
+   * True if some records were copied from another log and carry its timestamps. Not set if the log has a closing mark,
+   * whose time is from this node's clock.
+   */
   readonly hasOrigins?: boolean;
-  /** See `SegmentEnd.ownMs`. Set together with `hasOrigins`. */
+  /** The latest stored timestamp that came from this node's own clock. Set together with `hasOrigins`. */
   readonly ownMs?: number;
   /** The segment to append to. If undefined, a new one is created. */
   readonly segment: WriterSegment | undefined;
@@ -32,6 +38,10 @@ export interface OpenedLog {
    * before syncing them.
    */
   readonly synced: number;
+  /**
+   * The start marker: a file that records where the log should begin, so that the loss of its oldest segments is
+   * noticed.
+   */
   readonly note: StartMarker;
   /** If the oldest segments were deleted externally, the first sequence that they held. */
   readonly lostFrom: number | undefined;
@@ -42,11 +52,16 @@ export interface LogLocation extends LogDirectory {
   readonly name: string;
 }
 
+/**
+ * `skip` retains whatever is readable. `cut` truncates the log at corruption in its unsynced tail. `refuse` does that
+ * too, and throws if any other records are corrupt.
+ */
 type CorruptionPolicy = NonNullable<LogOptions['damage']>;
 
 /**
- * Recovers the state of a log from its directory. After a clean close, it reads only the header and closing mark of the
- * last segment. Otherwise it scans the tail; see `searchEnds`.
+ * Recovers the state of a log from its directory, for `LogStore.open`. A clean close leaves a closing mark, a final
+ * entry with the log's state, so only that mark and the header of the last segment must be read. After a crash, the
+ * last segments are scanned to find where the valid records end.
  */
 export async function openLog(location: LogLocation, policy: CorruptionPolicy): Promise<OpenedLog> {
   const entries = await location.files.list(location.folder);

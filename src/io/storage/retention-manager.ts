@@ -17,11 +17,15 @@ const agedFilesMax = 32;
 const graceFilesMax = 1024;
 
 /**
- * Applies retention limits and holds to one log: it advances the first readable sequence, and deletes the segments
- * before it.
+ * Applies retention limits and holds to one log: it advances the first readable sequence, and deletes the segments (the
+ * log's files) before it. A hold protects the records from some sequence on, for example for a reader that still needs
+ * them. To roll a segment means to continue in a new file.
+ *
+ * A grace period is the time after a limit was lowered in which the earlier limit still protects the data, so that a
+ * mistake can be undone.
  *
  * Invariant: `keptFrom` is at most `first`. They differ only during a grace period, when the records between them are
- * hidden but still on disk.
+ * hidden from readers but still on disk.
  */
 export class RetentionManager {
   readonly #log: LogContext;
@@ -64,7 +68,7 @@ export class RetentionManager {
     return this.#firstRetained;
   }
 
-  /** See `Log.grace`. */
+  /** The limits of the grace period as of the last `retain` or the opening, or `undefined` if there was none. */
   get grace(): LogGrace | undefined {
     return this.#grace;
   }
@@ -159,6 +163,10 @@ export class RetentionManager {
     return this.#retention.whenFull === 'drop-oldest' && options.mayDrop?.(next, shared.disk.isFull) !== false;
   }
 
+  /**
+   * Advances the first readable sequence, and deletes the files before it. Records from `graceFrom` on stay on disk;
+   * `Infinity` means that no grace period protects any.
+   */
   #moveTo(first: number, graceFrom = Infinity): void {
     this.#first = Math.max(this.#first, first);
     this.#firstRetained = Math.min(this.#first, graceFrom);

@@ -10,16 +10,18 @@ export interface RewriteOptions {
   /** First sequence to rewrite. The new segment starts there, even if there are no records. */
   readonly from: number;
   readonly checksum: Checksum;
-  /** Runs a sync as soon as the sync gate admits it. */
+  /** Runs `work`, which syncs a file, as soon as the data directory's limit on concurrent syncs allows it. */
   readonly sync: (work: () => Promise<void>) => Promise<void>;
 }
 
 /**
- * Copies the tail of a log to a new segment, and syncs it.
+ * Copies the tail of a log to a new segment file, and syncs it. `LogStore` calls this when it opens a log after a
+ * crash.
  *
  * The process that wrote these records died before it recorded them as synced. They are readable, but perhaps only from
  * the page cache. Syncing the old file is not enough: if an earlier sync had failed, another one would report success
- * and do nothing. The records keep their generations, because they may already have been forwarded.
+ * and do nothing. The records keep their generation (`life`), which identifies a record together with its sequence,
+ * because they may already have been forwarded.
  */
 export async function rewriteEnd(opened: OpenedLog, options: RewriteOptions): Promise<OpenedLog> {
   const { files, next, timeMs, life } = opened;

@@ -9,7 +9,10 @@ import type { Files, OpenFile } from './files.js';
 import type { StartMarker } from './start-marker.js';
 import { readWindow } from './read-window.js';
 
-/** A segment of an open log. */
+/**
+ * A segment of an open log: one file with consecutive records. Its name has the sequence of its first record (`first`)
+ * and its generation (`life`). A file of a later generation supersedes older files from its first sequence on.
+ */
 export interface Segment extends SegmentFile {
   bytes: number;
   /** The parsed header, read on first use. */
@@ -135,8 +138,9 @@ export class SegmentFiles {
   }
 
   /**
-   * Starts maintaining the start marker. If `lostFrom` is set, the segments from that sequence up to the oldest file
-   * are missing.
+   * Starts maintaining the start marker, an empty file whose name records where the log begins, so that the next open
+   * can distinguish retention from an external deletion. If `lostFrom` is set, the segments from that sequence up to
+   * the oldest file are missing.
    */
   useStartMarker(marker: StartMarker, lostFrom: number | undefined): void {
     if (lostFrom !== undefined) {

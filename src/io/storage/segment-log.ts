@@ -30,16 +30,18 @@ import type { LogContext } from './storage-context.js';
 import { WriteTick } from './write-tick.js';
 
 /**
- * Implements `Log` on segment files. `LogStore` creates it after recovery, and periodically calls `retain`, `maintain` and
- * `retry`.
+ * Implements `Log` on segment files, each of which has a range of consecutive records. `LogStore` creates it after
+ * recovery, and periodically calls `retain`, `maintain` and `retry`.
  *
  * This class is the driver of `LogWriter`, which decides what to write and sync. It connects the writer to the disk
  * (`LogDisk`), to retention, to readers, and to the callers that wait in `stored` or `ready`. Appends are written
- * together at the end of the event loop turn or, with the timing `tick`, on a timer.
+ * together at the end of the event loop turn. With the timing `tick`, the writer may instead hold them back until the
+ * next tick of a 40 ms timer. This is unrelated to the method `hold`, which protects records from deletion.
  *
  * The log is open until `close` is called. From then on appends and new readers are refused, while the remaining
- * records are synced and the closing mark is written. Readers see only records before `end`, which are stored with the
- * log's durability. Helpers are created lazily, so that an idle log uses little memory.
+ * records are synced and the closing mark is written, an entry that spares the next open a scan. Readers see only
+ * records before `end`, which are stored with the log's durability. Helpers are created lazily, so that an idle log
+ * uses little memory.
  */
 export class SegmentLog implements Log, ReadableLog {
   readonly id: string;
@@ -306,8 +308,8 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   /**
-   * Applies the retention limits; see `RetentionManager.retain`. Called when the number of segments changes, and
-   * periodically by the store.
+   * Applies the retention limits. If `isSpaceShort`, the disk is nearly full, and the oldest segment is dropped if the
+   * log's options allow that. Called when the number of segments changes, and periodically by the store.
    */
   retain(isSpaceShort: boolean): void {
     const { timeMs } = this.#writer;
