@@ -1,7 +1,7 @@
 /**
- * A semaphore that allows three concurrent syncs. Node.js runs file operations and DNS lookups on a pool of four
- * threads, so more syncs would block everything else. One slot is reserved for high-priority logs, so that the
- * registry's votes and heartbeats never wait behind bulk writes.
+ * A semaphore that allows three concurrent file syncs (`fsync`) for all logs of a data directory. Node.js runs file
+ * operations and DNS lookups on a pool of four threads, so more syncs would block everything else. One of the three
+ * slots is reserved for high-priority logs, so that the registry's votes and heartbeats never wait behind bulk writes.
  */
 export class SyncGate {
   readonly #waiting: { readonly isHigh: boolean; readonly enter: () => void }[] = [];

@@ -2,8 +2,10 @@ import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { WriteCoalescer, writeTickMs } from './machine/write-coalescer.js';
 
 /**
- * The timer of `WriteCoalescer`. Ticks are aligned to the wall clock, so all logs of a node write in the same turn, and
- * the file system can merge their syncs.
+ * Defers the writes of a log's records that no caller waits for to the next tick of a periodic timer, so that many of
+ * them share one write. `WriteCoalescer` decides whether records arrive frequently enough for that. Ticks are aligned
+ * to the wall clock, so all logs of a node write in the same event loop turn, and the file system can merge their
+ * syncs.
  */
 export class WriteTick {
   readonly #clock: Clock;
@@ -23,7 +25,7 @@ export class WriteTick {
     return true;
   }
 
-  /** See `WriteCoalescer.noteWait`. */
+  /** Called when a caller waits for the recent records after all, so that they do not count toward deferring. */
   noteWait(): void {
     this.#coalescer.noteWait();
   }

@@ -1,7 +1,8 @@
 import { bytesToHex, hexInto } from './log-id.js';
 
 /**
- * The binary layout of a segment file: two copies of the segment header, then batches. All numbers are little-endian.
+ * The binary layout of a segment, which is one file of a log: two copies of the segment header, then batches. A batch
+ * is a group of records that were appended together, with its own header and checksums. All numbers are little-endian.
  * docs/reference/formats.md describes the format for people who write their own reader.
  */
 
@@ -14,7 +15,10 @@ export const segmentStart = 128;
 /** Size of a batch header. */
 export const batchHeaderBytes = 56;
 
-/** Size of the `BatchOrigin` that starts the body of a batch with the `origin` flag. */
+/**
+ * Size of the `BatchOrigin`, which identifies the log from which a batch was copied. It starts the body of a batch with
+ * the `origin` flag.
+ */
 export const originBytes = 40;
 
 /** Batches begin at offsets that are multiples of this value. */

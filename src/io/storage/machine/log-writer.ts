@@ -55,15 +55,16 @@ export interface WriterStart {
 
 /**
  * The write path of one log, as a state machine without I/O. `SegmentLog` drives it. It decides what is written and
- * synced, to which segment, and when a record counts as stored.
+ * synced, to which segment (file), and when a record counts as stored, which means that it has the log's durability.
  *
- * Records of one turn form batches, which move from open to queued, writing, written, and finally stored, when their
- * buffers are released. At most one write and one sync are in flight. Records that arrive meanwhile join the next ones
- * (group commit).
+ * Records of one event loop turn form batches, which move from open to queued, writing, written, and finally stored,
+ * when their buffers are released. At most one write and one sync are in flight. Records that arrive meanwhile join the
+ * next ones (group commit).
  *
  * After an I/O error, the writer waits for the operations in flight and abandons the segment. It rewrites the unstored
- * batches to a new segment in a new generation, which supersedes them in the old one. If the disk is full or that fails
- * too, they are dropped, and appends are refused until `retry`.
+ * batches to a new segment with a higher generation number (`life`), which supersedes them in the old one. That segment
+ * is a draft: it has a temporary name until it is synced. If the disk is full or the rewrite fails too, the batches are
+ * dropped, and appends are refused until `retry`.
  *
  * Invariants:
  * - `storedNext` never exceeds `next`, and only `restart` moves it back.
@@ -198,7 +199,10 @@ export class LogWriter {
     return this.#heldFrom !== Infinity;
   }
 
-  /** False once enough bytes are queued to justify a write without waiting for the tick. */
+  /**
+   * Whether `hold` may still defer records to the driver's periodic write (the tick). False once enough bytes are
+   * queued to justify a write.
+   */
   get mayHold(): boolean {
     return this.#waitingBytes < heldBytesMax;
   }
@@ -214,7 +218,10 @@ export class LogWriter {
     return first ?? this.#next - (this.#open !== undefined && this.#open.timeMs >= wallMs ? this.#open.count : 0);
   }
 
-  /** Appends one record; see `Log.append`. */
+  /**
+   * Appends one record, and returns its sequence. Throws if it is too large, or the writer is overloaded or refuses
+   * appends.
+   */
   append(record: LogRecord, wallMs: number, out: WriterEffects): number {
     const bytes = recordBytesUpperBound(record);
     // A held batch can stay open for many turns. Start a new one when the time advances, because a search by time finds
@@ -228,7 +235,7 @@ export class LogWriter {
     return sequence;
   }
 
-  /** Appends a whole batch; see `Log.appendBatch`. */
+  /** Appends a batch of already encoded records, and returns the sequence of the first one. */
   appendBatch(batch: NewBatch, wallMs: number, out: WriterEffects): number {
     this.#checkOpen();
     const term = batch.term ?? this.#term;

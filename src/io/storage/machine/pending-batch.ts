@@ -23,8 +23,9 @@ export interface SealContext {
 }
 
 /**
- * A batch that is not stored yet. Its bytes stay in memory until then, because a failed write is repeated in another
- * file.
+ * A batch of log records that is not stored yet. `target` is the buffer into which they are encoded, after space for
+ * the batch header, which `seal` fills in. The bytes stay in memory until they are stored, because a failed write is
+ * repeated in another file.
  */
 export class PendingBatch {
   readonly target: RecordTarget;
@@ -35,6 +36,7 @@ export class PendingBatch {
   first = 0;
   #end = batchHeaderBytes;
   #flags = 0;
+  /** -1 until the first `seal` computes it. */
   #bodyChecksum = -1;
 
   constructor(target: RecordTarget, timeMs: number, term: number) {

@@ -35,8 +35,9 @@ export function readBatch(header: BatchHeader, body: Uint8Array, range: Requeste
 }
 
 /**
- * Reads the origin of a batch. Its range is narrowed to match a partial batch, unless a filter has omitted records, so
- * that the sequences do not map one-to-one.
+ * Reads the origin of a batch that was copied from another log: that log's id and generation, and the sequences that
+ * the records had there. The range is narrowed to match a partial batch, unless a filter has omitted records, so that
+ * the sequences do not map one-to-one.
  */
 function readOrigin(body: Uint8Array, header: BatchHeader, first: number, next: number): BatchOrigin {
   const view = new DataView(body.buffer, body.byteOffset, originBytes);

@@ -1,3 +1,7 @@
+/**
+ * Encodes the records in the body of a log batch. Each has a 12-byte header, followed by its topic, its headers and its
+ * value. The header has the value's length, the time relative to the batch, the topic's length and the headers' length.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { textToBytes } from '../../../base/text.js';
 import type { LogRecord, NewBatch } from '../log.js';

@@ -1,3 +1,8 @@
+/**
+ * Finds where a log ends after a crash. `openLog` scans each of the last segments (the log's files) with a
+ * `SegmentScan`, and `findLogEnd` combines the results. In these, `life` is the highest generation that was found,
+ * `term` the latest leader's term, and `timeMs` the time of the newest batch.
+ */
 import { batchFlags } from './layout.js';
 import type { FileWindow, SegmentWalk } from './segment-walk.js';
 
@@ -106,7 +111,7 @@ export interface LogEnd {
   readonly life: number;
   readonly term: number;
   readonly timeMs: number;
-  /** See `SegmentEnd.ownMs`. */
+  /** The latest stored timestamp that came from this node's own clock, and not from a copied record. */
   readonly ownMs: number;
   /** All records before this sequence are known to be on disk. */
   readonly synced: number;

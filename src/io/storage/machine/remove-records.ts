@@ -14,8 +14,9 @@ export interface RemainingRecords {
 const cursor = new RecordCursor();
 
 /**
- * Removes records from a batch. The others keep their sequences. Records that had been removed earlier are in neither
- * count.
+ * Removes the records that are no longer needed from a batch, when a log is compacted. Each run of removed records is
+ * replaced by a mark that stores only their number, so the others keep their sequences. Records that had been removed
+ * earlier are in neither count.
  */
 export function removeRecords(batch: RecordBatch, isNeeded: RecordFilter): RemainingRecords {
   const parts: Uint8Array[] = [];

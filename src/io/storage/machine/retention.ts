@@ -1,7 +1,10 @@
 import { lagMsMax } from '../../../base/time/clock-check.js';
 import type { LogRetention } from '../log.js';
 
-/** The properties of a segment that retention depends on. */
+/**
+ * The properties of a segment, one file of a log, that retention depends on. `first` is the sequence of its first
+ * record.
+ */
 export interface RetentionSegment {
   readonly first: number;
   readonly bytes: number;
@@ -15,12 +18,18 @@ export interface RetentionState {
   readonly segments: readonly RetentionSegment[];
   readonly first: number;
   readonly next: number;
-  /** The lowest sequence that a hold needs, or `Infinity` if there is no hold. */
+  /**
+   * The lowest sequence that a user of the log has protected from deletion with `Log.hold`, or `Infinity` if there is
+   * none.
+   */
   readonly heldFrom: number;
   readonly nowMs: number;
 }
 
-/** Returns the sequence before which records may be deleted now. */
+/**
+ * Applies a log's limits of count, size and age, and returns the sequence before which records may be deleted now.
+ * Records from `heldFrom` on are exempt, except from `bytesMax` with `drop-oldest`.
+ */
 export function retainedFrom(limits: LogRetention, state: RetentionState): number {
   const { first, next, heldFrom } = state;
   let from = first;

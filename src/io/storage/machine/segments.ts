@@ -1,4 +1,8 @@
-/** A segment file, as described by its name and size. `life` is its generation. */
+/**
+ * A segment, which is one file of a log, as described by its name and size. `first` is the sequence of its first
+ * record. `life` is its generation, a number that grows whenever the log is opened, truncated or recovers from a disk
+ * error.
+ */
 export interface SegmentFile {
   readonly name: string;
   readonly first: number;

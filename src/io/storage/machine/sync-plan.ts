@@ -1,8 +1,8 @@
 import type { WriterSegment } from './writer-segment.js';
 
 /**
- * Tracks which segments need a sync, and up to which sequence the log is durable. Segments are synced in order, one at
- * a time.
+ * Tracks for `LogWriter` which segments (files) of a log need an `fsync`, and up to which sequence the log is durable.
+ * Segments are synced in order, one at a time.
  */
 export class SyncPlan {
   #unsynced: WriterSegment[] = [];
