@@ -1,3 +1,7 @@
+/**
+ * Tracks the TLS certificates that a node uses, so that it can warn before one expires and when a file cannot be
+ * loaded.
+ */
 import { X509Certificate } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { textToTime } from '../../base/date-text.js';

@@ -5,7 +5,10 @@ export interface AcceptTurns {
   next(run: () => void): void;
 }
 
-/** Maximum size of a batch. Its logins take far less than the 100 ms that a turn may last. */
+/**
+ * Maximum size of a batch. The logins of that many clients take far less than the 100 ms that an event loop turn may
+ * last.
+ */
 const batchMax = 64;
 
 /**

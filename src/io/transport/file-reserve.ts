@@ -10,7 +10,7 @@ export type PortUsers = 'clients' | 'operators';
 /**
  * Closes new connections that would use the last file descriptors of the process. Without spare descriptors, no log can
  * start a new file, and Node.js never retries a module that it failed to load. Call it after all `connection` listeners
- * have been added to the server.
+ * have been added to the server. `refused` is called for each closed connection, with the open file limit.
  */
 export function keepFileReserve(server: Server, users: PortUsers, refused: (filesMax: number) => void): void {
   let filesMax = readFilesMax() ?? Infinity;

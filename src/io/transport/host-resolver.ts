@@ -1,8 +1,8 @@
 import type { Address } from '../../base/address.js';
 
 /**
- * Resolves seeds. It is called for each attempt, because the addresses of containers change. A rejection counts as an
- * empty result.
+ * Resolves seeds, the addresses at which a node tries to join the cluster. It is called for each attempt, because the
+ * addresses of containers change. A rejection counts as an empty result.
  */
 export interface HostResolver {
   /** Returns the IPv4 and IPv6 addresses of a host name. */

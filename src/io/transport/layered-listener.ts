@@ -49,10 +49,15 @@ export interface LayeredListenerOptions {
   readonly handshakeMs: number;
   /** Maximum number of connections that are in a handshake. */
   readonly handshakesMax: number;
+  /** The name of the port in logs and metrics. */
   readonly port: UnauthenticatedLimitOptions['port'];
 }
 
-/** A listener that runs each connection through a series of handshakes before accepting it. */
+/**
+ * A TCP listener for clients and devices that runs each connection through a series of handshakes (layers), such as a
+ * PROXY header, then TLS, then WebSocket. Only then does it pass the connection to `accept`, as a plain byte stream. It
+ * limits the number and the duration of unfinished handshakes.
+ */
 export class LayeredListener implements Pick<Connections, 'listen'> {
   /** Number of connections that were refused in a handshake or timed out. */
   failed = 0;
@@ -125,6 +130,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
     if (admit(remote)) enter(0, { stream: socket, remote, certificate: undefined });
   }
 
+  /** Stops counting a socket as being in its handshake. */
   #settle(socket: Socket): void {
     this.#pending.get(socket)?.leave();
     this.#pending.delete(socket);

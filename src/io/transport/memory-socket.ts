@@ -19,7 +19,10 @@ export interface MemorySocketDeps {
   readonly forget: () => void;
 }
 
-/** An in-memory datagram socket. It copies each datagram when it is sent. */
+/**
+ * The UDP socket of `MemoryNetwork`, for tests and simulations. It copies each datagram when it is sent. The network's
+ * conditions, if any, decide whether a datagram is delayed, lost or duplicated.
+ */
 export class MemorySocket implements DatagramSocket {
   readonly local: Address;
   readonly #fabric: Fabric;

@@ -2,15 +2,15 @@
 export const writeTickMs = 40;
 
 /**
- * Number of turns with such records, within one tick, from which writes are deferred. With fewer, deferring would save
- * little.
+ * Number of event loop turns with such records, within one tick, from which writes are deferred. With fewer, deferring
+ * would save little.
  */
 const denseTurns = 4;
 const backoffMaxMs = 2000;
 
 /**
- * Decides whether records that no caller waits for are written immediately, or together at the next tick. They are
- * deferred only while they arrive frequently.
+ * Decides whether log records that no caller waits for are written immediately, or together at the next tick of a
+ * periodic timer (`WriteTick`), which saves writes and syncs. They are deferred only while they arrive frequently.
  *
  * A program may publish each event only after it has read the previous one. That also produces frequent records, but
  * stalls as soon as one is deferred. Deferring therefore ends when no record arrived in the second half of a tick, and

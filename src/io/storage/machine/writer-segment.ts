@@ -2,7 +2,10 @@ import { must } from '../../../base/assert.js';
 import { type Checksum, encodeSegmentHeader, type SegmentHeader } from './layout.js';
 import { type SegmentFile, segmentName } from './segments.js';
 
-/** The writer's state of one segment file. */
+/**
+ * The state that `LogWriter` keeps for one segment, a file of a log. `first` is the sequence of its first record, and
+ * `life` is its generation.
+ */
 export class WriterSegment {
   readonly name: string;
   readonly first: number;
@@ -14,10 +17,11 @@ export class WriterSegment {
   /** Sequence after the last record that was written. */
   next: number;
   /**
-   * True while the file is a draft that will supersede older files. They stay in effect until it is synced and renamed.
+   * True while the file has a temporary name and will supersede older files. They stay in effect until it is synced and
+   * renamed.
    */
   replaces = false;
-  /** End offset of the last closing mark; see `closing-mark.ts`. */
+  /** End offset of the last closing mark, an entry that states that everything before it is synced. */
   #markedAt = 0;
   #header: Uint8Array | undefined;
 

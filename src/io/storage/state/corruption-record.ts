@@ -6,7 +6,7 @@ import type { SequenceRange } from '../machine/recovery.js';
  * evidence.
  */
 export interface CorruptionRecord {
-  /** See `StateStore.damageId`. */
+  /** A positive number that changes with each new finding of corruption. The store exposes it as `damageId`. */
   readonly id: number;
   /**
    * Ranges that are known to be unreadable. They stay in the log until it is compacted, and must not be reported as new

@@ -34,8 +34,9 @@ export async function readLengthMark(files: Files): Promise<number> {
 }
 
 /**
- * Periodically records the end of the state log in a separate file. By itself, a log cannot detect that its last file
- * is missing or was truncated between two batches.
+ * Periodically records the end sequence of the state log, which persists the node's `StateStore`, in a separate file
+ * (the mark). By itself, a log cannot detect that its last file is missing or was truncated between two batches. If the
+ * log ends before the mark at the next start, the store reports the loss.
  */
 export class LengthMark {
   readonly #deps: LengthMarkDeps;

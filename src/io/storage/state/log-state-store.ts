@@ -50,6 +50,10 @@ export class LogStateStore implements StateStore, TableOwner {
   readonly #finalizer = new FinalizationRegistry<string>((name) => {
     if (this.#weakTables.get(name)?.deref() === undefined) this.#weakTables.delete(name);
   });
+  /**
+   * Limits the growth of small tables once the store has reached `bytesMax`. It is unrelated to the reserve of disk
+   * space.
+   */
   readonly #reserve = new StateReserve(this.#tables);
   readonly #memory = new ValueMemory();
   readonly #writer = new ByteWriter(1024);
@@ -207,6 +211,10 @@ export class LogStateStore implements StateStore, TableOwner {
     return value !== undefined && !(this.#log.isDiskFull && this.usesReserve?.(table, key) === true);
   }
 
+  /**
+   * Appends the encoded changes as one record, and returns its sequence. With `free` the append needs free disk space.
+   * With `reserve` it is also accepted when the disk is nearly full.
+   */
   #append(space: 'free' | 'reserve'): number {
     this.#writtenBytes += this.#writer.length;
     const record = { topic: '', value: this.#writer.view() };

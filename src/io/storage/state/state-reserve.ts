@@ -9,8 +9,9 @@ const smallShare = 1 / 1024;
 const reserveShare = 1 / 16;
 
 /**
- * Decides which changes a full store still accepts. Small tables may grow, because voters, streams and consumers stop
- * if they cannot store their positions.
+ * Decides which changes a `StateStore` still accepts when it has reached its size limit. Changes that do not add bytes
+ * always pass. Small tables may also grow, up to a total allowance (the reserve), because registry voters, streams and
+ * consumers stop if they cannot store their positions.
  */
 export class StateReserve {
   readonly #tables: ReadonlyMap<string, MemoryTable>;

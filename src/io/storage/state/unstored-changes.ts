@@ -18,8 +18,8 @@ export class UnstoredChanges {
   }
 
   /**
-   * Removes and returns the changes that the log has dropped, one per key. They are recognized by a sequence at or
-   * after `next`, which the log is about to reuse. `next` and `end` are those of the log.
+   * Removes and returns the changes that the log has dropped, one per key. `next` is the sequence that the log assigns
+   * next, so a change at or after it was dropped. Changes before `end` are stored, and are eventually forgotten.
    */
   takeLost(next: number, end: number): readonly UnstoredChange[] {
     const last = this.#changes.at(-1);

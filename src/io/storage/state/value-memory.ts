@@ -22,9 +22,9 @@ interface ValueBlock {
 }
 
 /**
- * An arena allocator for values. When less than half of a filled block is live, its values are moved to another block,
- * and the garbage collector frees it. The blocks therefore take at most twice the size of their values, apart from the
- * two that are being filled.
+ * An arena allocator for the values of the state store, which are all held in memory. When less than half of a filled
+ * block is live, its values are moved to another block, and the garbage collector frees it. The blocks therefore take
+ * at most twice the size of their values, apart from the two that are being filled.
  */
 export class ValueMemory {
   #fresh = createBlock(emptyBytes);
