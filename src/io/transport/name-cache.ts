@@ -26,6 +26,7 @@ export interface NameCacheDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly resolver: Pick<HostResolver, 'resolveHost'>;
+  /** Whether the socket can send to an IP address, which depends on the IP version that it is bound to. */
   readonly canReach: (address: string) => boolean;
 }
 
@@ -45,8 +46,9 @@ interface Entry {
 }
 
 /**
- * DNS cache for the host names that a socket sends to. A name is resolved only while it is in use, with at most one
- * lookup at a time. If lookups fail, the last addresses stay in use, so that a DNS outage does not split the cluster.
+ * DNS cache for the host names that a UDP socket sends to, such as those of other nodes for gossip. A name is resolved
+ * only while it is in use, with at most one lookup at a time. If lookups fail, the last addresses stay in use, so that
+ * a DNS outage does not split the cluster.
  */
 export class NameCache {
   readonly #deps: NameCacheDeps;

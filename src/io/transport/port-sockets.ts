@@ -3,7 +3,9 @@ import { createServer, type ListenOptions, type Server } from 'node:net';
 import type { Address } from '../../base/address.js';
 import { readField } from '../../base/errors.js';
 
-/** Number of listening sockets per port. With turns of 30 ms, they accept a thousand connections per second. */
+/**
+ * Number of listening sockets per port. With event loop turns of 30 ms, they accept a thousand connections per second.
+ */
 const socketCount = 32;
 /**
  * Number of connections after which the additional sockets are opened. It is low, because connections that have queued

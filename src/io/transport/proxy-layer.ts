@@ -2,8 +2,8 @@ import type { Layer } from './layered-listener.js';
 import { readProxyHeader } from './proxy-header.js';
 
 /**
- * Creates a layer that reads the client's address from a PROXY protocol header. `isTrusted` decides which peers may
- * send one.
+ * Creates a layer, one handshake of a `LayeredListener`, that reads the client's address from the PROXY protocol header
+ * that a load balancer sends first. `isTrusted` decides which peers may send one.
  */
 export function createProxyLayer(isTrusted: (remote: string) => boolean): Layer {
   return (arrival, { pass, refuse }) => {

@@ -22,8 +22,9 @@ export const waitingReadsPerTurn = 256;
 const startsPerTurn = waitingReadsPerTurn / 2;
 
 /**
- * Stops reading on all connections of a server when very many send at the same time, and restarts a limited number in
- * each turn. Otherwise Node.js would read all of them in one event loop turn, even the paused ones.
+ * Stops reading on all connections of an HTTP server when very many send at the same time, and restarts a limited
+ * number in each event loop turn. Otherwise Node.js would read all of them in one turn, even the paused ones, and delay
+ * everything else. `throttleRequests` uses it.
  */
 export class ReadThrottle {
   readonly #waitingReads: TurnBudget;

@@ -2,15 +2,15 @@ import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { readingMsMax } from './transport-defaults.js';
 
 /**
- * Minimum length of the reserved slice. A client's first packets cost several times as much as its CONNECT, so with
- * less time the admitted clients would fall behind.
+ * Minimum length of the slice for prioritized connections (`reserved`). An MQTT client's first packets cost several
+ * times as much as its CONNECT, so with less time the admitted clients would fall behind.
  */
 const reservedMsMin = 12;
 
 /**
- * Limits the time that a group of connections spends reading in one event loop turn. Otherwise megabytes from many busy
- * peers would be read in one turn, delaying timers, probes and responses. Once the limit is reached, connections queue
- * up, and at least one of them is read in each turn.
+ * Limits the time that a group of connections spends reading in one event loop turn. That time budget is the slice.
+ * Otherwise megabytes from many busy peers would be read in one turn, delaying timers, probes and responses. Once the
+ * limit is reached, connections queue up, and at least one of them is read in each turn.
  */
 export class ReadTimeSlice {
   readonly #clock: Clock;
@@ -35,7 +35,10 @@ export class ReadTimeSlice {
     this.#begunAt = clock.now();
   }
 
-  /** A second, separate time slice for prioritized connections; see `Connection.reserveReadTime`. */
+  /**
+   * A second, separate time slice for prioritized connections, so that their reads do not queue behind those of
+   * ordinary ones.
+   */
   get reserved(): ReadTimeSlice {
     this.#reserved ??= new ReadTimeSlice(this.#clock, Math.max(this.#sliceMs, reservedMsMin));
     return this.#reserved;

@@ -11,8 +11,9 @@ import { writeDirectly } from './write-directly.js';
 export interface SocketConnectionDeps {
   readonly socket: Duplex;
   readonly clock: Clock;
+  /** How long an ended connection waits for the other side to close before it is destroyed. */
   readonly lingerMs: number;
-  /** The read time budget, shared with the other connections of the same kind. */
+  /** The time that may be spent reading in one event loop turn, shared with the other connections of the same kind. */
   readonly reading: ReadTimeSlice;
   /** Number of undelivered bytes at which reading from the socket stops. */
   readonly heldBytesMax: number;

@@ -15,7 +15,12 @@ export interface ListenFailures {
   readonly faults: WarningLog;
 }
 
-/** Makes a Node server listen on an address or a socket path. Later errors of the server are counted and logged. */
+/**
+ * Makes a Node server listen on an address or a socket path. Later errors of the server are counted and logged.
+ *
+ * `isForClients` marks a port for devices or MQTT clients. Supervised processes share such a port, it may get several
+ * listening sockets, and it is the first to refuse connections when file descriptors run out.
+ */
 export function startListening(
   server: Server,
   local: Address,
@@ -60,7 +65,10 @@ export function startListening(
   });
 }
 
-/** Applies `keepFileReserve` to a server, and counts and logs each refused connection. */
+/**
+ * Makes a server close new connections that would use the last file descriptors of the process, and counts and logs
+ * each of them.
+ */
 export function enforceFileReserve(server: Server, users: PortUsers, { counter, faults }: ListenFailures): void {
   keepFileReserve(server, users, (filesMax) => {
     counter.add();

@@ -7,9 +7,10 @@ const queuedBytesMax = 4 * 1024 * 1024;
 const overheadBytes = 400;
 
 /**
- * Wraps a datagram handler so that it runs only within the read time slice of each event loop turn, preserving order.
- * Node.js reads dozens of datagrams per turn and a UDP socket cannot be paused, so the excess is queued here. When the
- * queue is full, the datagram is dropped and `onDropped` is called with its sender.
+ * Wraps a datagram handler so that a flood cannot block the node: the handler runs only within the time budget
+ * (`reading`) of each event loop turn, preserving order. Node.js reads dozens of datagrams per turn and a UDP socket
+ * cannot be paused, so the excess is queued here. When the queue is full, the datagram is dropped and `onDropped` is
+ * called with its sender.
  */
 export function throttleDatagrams(
   reading: ReadTimeSlice,

@@ -178,6 +178,10 @@ export class TlsConnections implements Connections {
     });
   }
 
+  /**
+   * The two steps of `dial` separately, for a connection that another node relays: the plain TCP dial, and the TLS
+   * handshake on it.
+   */
   get tls(): TlsSteps {
     const { clock } = this.#options;
     this.#steps ??= {

@@ -6,8 +6,9 @@ import { toCertificate } from './tls-connections.js';
 import { findSystemCode } from './transport-errors.js';
 
 /**
- * TLS termination for client connections, with replaceable certificates. Unlike links, it accepts TLS 1.2, because many
- * devices support nothing newer.
+ * TLS termination for client connections, with replaceable certificates. It opens no port: `layer` is one of the
+ * handshakes through which a `LayeredListener` passes each connection. Unlike links between nodes, it accepts TLS 1.2,
+ * because many devices support nothing newer.
  */
 export class TlsLayer {
   readonly #server: Server;
