@@ -17,8 +17,9 @@ const entriesMax = 1000;
 const charactersMax = 300;
 
 /**
- * Writes each audit entry to the logger and publishes it on the bus, where a stream can record it. The node also
- * retains the newest entries.
+ * Records who attempted which change or login, for example through a console or the command line. Each entry is written
+ * to the logger and published on the bus, where a stream can record it. The node also retains the newest entries for
+ * `read`. An entry belongs to the tenant of its user's account, if any; the operator can read all entries.
  */
 export class AuditLog {
   readonly #node: AuditHost;

@@ -1,11 +1,12 @@
 /**
  * Capability detection. Nodes of different releases can form one cluster, so a feature may have to wait until all nodes
  * support it, or choose a node that does. A node advertises a capability by a tag or method of a service, or in the
- * hello message of its links. Versions are never compared, because several releases call themselves 0.1.0.
+ * hello message with which it opens a link to another node. Versions are never compared, because several releases call
+ * themselves 0.1.0.
  *
  * The list that the caller passes decides which nodes count. A service's instances exclude nodes that do not run it,
  * and nodes whose service table has not arrived. The members include suspects, nodes of `scalebus/core` and nodes
- * without a link. Guests are in neither list.
+ * without a link. Guests, which connect without joining the cluster, are in neither list.
  */
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 

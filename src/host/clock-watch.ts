@@ -13,7 +13,7 @@ import { type Concern, healthOf } from './node-health.js';
 import type { NodeEnvironment } from './environment.js';
 import type { FeatureHost } from './feature.js';
 
-/** Hello capability of a node that responds to time requests. */
+/** The capability with which a node announces on its links that it responds to time requests. */
 export const clockCapability = 'clock';
 /** State table in which a node stores the time for its next start. */
 export const clockTable = 'clock';
@@ -32,8 +32,9 @@ const remedy = 'check the time on all machines, and run NTP on them';
 type WatchParts = Pick<NodeEnvironment, 'clock' | 'logger' | 'metrics' | 'isTimeFake'>;
 
 /**
- * Drives the `ClockCheck` of a node: supplies it with the stored time of the node's last run and with the times of
- * other machines, and reports a wrong clock as a warning, a metric and a log line.
+ * Detects that this machine's clock is wrong, which could make the node delete data too early. The decisions are made
+ * by `ClockCheck`. This class supplies it with the stored time of the node's last run and with the times of other
+ * machines, and reports a wrong clock as a warning, a metric and a log line.
  */
 export class ClockWatch {
   readonly #host: FeatureHost;
@@ -42,7 +43,10 @@ export class ClockWatch {
   readonly #check: ClockCheck;
   readonly #alarm: Alarm;
   #cluster: { readonly links: Links; readonly machine: string } | undefined;
-  /** The wall time and its uncertainty, as last written to disk. */
+  /**
+   * The wall time as last written to disk, and its uncertainty (`doubtMs`): how far it was ahead of the time that the
+   * check trusted.
+   */
   #stored: { readonly wallMs: number; readonly doubtMs: number } | undefined;
   /** Kind of the clock error at the last `#report`, so that only changes are logged. */
   #reportedKind: ClockError['kind'] | undefined;

@@ -9,7 +9,10 @@ import type { SharedTable } from '../cluster/table/api.js';
 import type { EchoSocket } from '../io/transport/echo-socket.js';
 import type { GuessLimit } from '../cluster/access/guess-limit.js';
 
-/** The components that connect a node to the cluster. Features are built on them. */
+/**
+ * The components that connect a node to the cluster. Features are built on them. In a `SharedTable`, each node writes
+ * its own rows, which are replicated to all other nodes.
+ */
 export interface ClusterParts {
   readonly address: string;
   readonly ports: { readonly datagrams: EchoSocket };
@@ -28,7 +31,8 @@ export interface ClusterParts {
    */
   readonly streamTable: SharedTable;
   /**
-   * Records which nodes own which keys. It is open from the start, because a joining node must know the participants.
+   * Records which nodes own which keys of partitioned state, such as keyed objects and devices. It is open from the
+   * start, because a joining node must know the participants.
    */
   readonly placementTable: SharedTable;
   readonly zoneOf: ZoneOf;

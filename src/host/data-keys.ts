@@ -33,12 +33,14 @@ export interface KeyChoice {
 }
 
 /**
- * The keys that encrypt stored secrets. Each key has an id that reveals nothing about it. See
- * docs/decisions/0053-secrets-at-rest.md.
+ * A node's data keys, which encrypt the secrets that it stores, such as those of devices and resources. A node has
+ * several during a key rotation: the option `dataKey`, and earlier keys that still decrypt old values. Methods take a
+ * key by its id, which reveals nothing about it. See docs/decisions/0053-secrets-at-rest.md.
  */
 export class DataKeys {
   /** The key ids. The first is that of the option `dataKey`. */
   readonly ids: readonly string[];
+  /** The features that must encrypt their secrets again when the key changes. */
   readonly holders: Set<SecretHolder> = new Set();
   /** Functions that each erase superseded values from one of this node's logs. */
   readonly erasers: Set<() => Promise<void>> = new Set();
@@ -75,7 +77,10 @@ export class DataKeys {
     this.#deps.logger.warn('secrets are stored as plain text: give all nodes the same dataKey (SCALEBUS_DATA_KEY)');
   }
 
-  /** Encrypts with one of `ids`. The result can be decrypted only with the same `place`. */
+  /**
+   * Encrypts with one of `ids`, and returns `ID:BASE64`. `place` names what the secret belongs to, such as a resource.
+   * It is authenticated, so the result can be decrypted only with the same `place`.
+   */
   seal(key: string, text: string, place: string): string {
     const sealed = this.#deps.cipher.seal(this.#find(key), textToBytes(text), textToBytes(place));
     this.choice?.onUsed(key);

@@ -1,4 +1,9 @@
-/** Lets the stores of a node query the resources that own their data. See docs/decisions/0142-grace-period.md. */
+/**
+ * Protects stored data against a mistaken change of the resource that owns it, such as the document of a stream or a
+ * history. When a commit (one change of the resources) deletes a resource or lowers its retention, the discarded data
+ * stays on disk for a grace period, so that a rollback can restore it. Stores query `DataOwners` before they delete. An
+ * `id` names a resource, such as `stream/orders`. See docs/decisions/0142-grace-period.md.
+ */
 import type { Clock } from '../base/clock.js';
 import { cautiousMs } from '../base/time/cautious-time.js';
 import { perNode } from './host-of.js';
@@ -47,7 +52,10 @@ export class DataOwners {
   source: OwnerSource | undefined;
   readonly isDiskLow: () => boolean;
   readonly #clock: Clock;
-  /** While the resources are not loaded, any of them is assumed to be in a grace period until this time. */
+  /**
+   * While the resources are not loaded, any of them is assumed to be in a grace period until this time. It is
+   * `-Infinity` if the node had stored no resources.
+   */
   readonly #unknownUntilMs: number;
 
   constructor(clock: Clock, hadResources: boolean, isDiskLow: () => boolean) {
@@ -76,7 +84,8 @@ export class DataOwners {
 
   /**
    * Returns the widest retention limits among the grace periods of these resources. A store MUST retain the data that
-   * they allow.
+   * they allow. An empty object means that everything must be retained, and `undefined` that no grace period applies.
+   * `place` is where the data is stored: a low disk cancels the grace periods only for data on that disk.
    */
   findEarlierLimits(ids: readonly string[], place: 'disk' | 'database' = 'disk'): RetentionLimits | undefined {
     if (ids.length === 0 || (place === 'disk' && this.isDiskLow())) return undefined;

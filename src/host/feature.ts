@@ -1,3 +1,9 @@
+/**
+ * Defines how features plug into a node. A feature is a subsystem such as streams, the registry or the MQTT broker. It
+ * declares itself with `defineFeature`, and the node loads its code and starts it when it is first needed. The feature
+ * reaches the node and other features through `FeatureHost`. "Earlier" and "later" features refer to the order of the
+ * list in `src/node/features.ts`, in which a feature may import only those before it.
+ */
 import type { CancelToken } from '../base/cancel.js';
 import type { Unlisten } from '../base/listeners.js';
 import type { ClusterParts } from './cluster-parts.js';
@@ -75,7 +81,10 @@ export interface FeatureRef<Running, Api> {
  */
 export type StopStage = 'first' | 'work' | 'storage' | 'last';
 
-/** Lets resource kinds query the documents of the cluster. */
+/**
+ * Lets resource kinds query the documents of the cluster. A resource is a document that nodes run, such as a rule, and
+ * its kind is the code that checks and runs it.
+ */
 export interface KindContext {
   /** Says whether there is a document such as `rule/cool`, on any node. */
   readonly exists: (id: string) => boolean;

@@ -13,8 +13,9 @@ export interface FeedDeps {
 }
 
 /**
- * Publishes spans or log lines to their followers, with a rate limit. After entries were dropped, the next one carries
- * their number in `omitted`.
+ * Publishes a node's trace spans or log lines as events on the bus, so that they can be watched live. An entry is
+ * created only while it has a follower, which is a subscription in the cluster to its `/trace/` or `/logging/` topic.
+ * The rate is limited. After entries were dropped, the next one carries their number in `omitted`.
  */
 export class FollowFeed {
   readonly #deps: FeedDeps;

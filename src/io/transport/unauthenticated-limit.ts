@@ -87,7 +87,9 @@ interface Source {
 }
 
 /**
- * Limits the number, received bytes and lifetime of the unauthenticated connections of one port.
+ * Limits the number, received bytes and lifetime of the connections of one port that have not logged in yet, so that
+ * anonymous clients cannot exhaust the node. Each takes one of `connectionsMax` slots from `enter` until it logs in or
+ * ends.
  *
  * One address may use all free slots, because a whole fleet can share an address. When no slot is free, the address
  * with the most connections loses one, so no address can lock out another. A connection that has sent nothing is

@@ -1,6 +1,7 @@
 /**
- * Tracks and limits the total size of the send buffers of all clients of a node. These bytes are off-heap, so the heap
- * guard does not see them.
+ * Limits the total size of the send buffers of all clients of a node, so that clients that do not read cannot exhaust
+ * its memory. These bytes are off-heap, so the limits on heap usage do not see them. Each such connection reports its
+ * queued bytes through a `SlowReader`, and above the limit those with the most are closed.
  */
 export class UnreadBytes {
   readonly #bytesMax: number;

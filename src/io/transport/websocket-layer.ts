@@ -19,7 +19,10 @@ export interface WebSocketLayerOptions {
   readonly frameBytesMax: number;
 }
 
-/** Creates a layer that carries a byte stream in binary WebSocket frames. Frame boundaries have no meaning. */
+/**
+ * Creates a layer, one handshake of a `LayeredListener`, that accepts a WebSocket upgrade and passes on the binary
+ * frames as a byte stream, as for MQTT over WebSocket. Frame boundaries have no meaning.
+ */
 export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOptions): Layer {
   const waiting = new WeakMap<Duplex, { readonly arrival: IncomingStream; readonly exit: LayerExit }>();
   const reading = new ReadTimeSlice(clock, deviceReading.readingMsMax);

@@ -13,13 +13,13 @@ const freeFragments = 64;
 const fragmentBytesMin = 64;
 
 /**
- * Parses a client's frames only within the read time slice of each event loop turn. Pings and empty frames never reach
- * the consumer of the messages, so its backpressure does not slow them down.
+ * Parses a client's frames only within the time budget (`reading`) of each event loop turn. Pings and empty frames
+ * never reach the consumer of the messages, so its backpressure does not slow them down.
  *
  * Also closes a client that splits a message into very many tiny fragments. The `ws` package allocates an object per
  * fragment, which costs far more than the bytes that the limits count, and its `maxFragments` option cannot distinguish
  * them from the many large fragments of a legitimate client. `ws` has no hook for either purpose, so this wraps its
- * receiver.
+ * internal frame parser, `_receiver`.
  */
 export function limitFrames(socket: Pick<WebSocket, 'terminate'>, reading: ReadTimeSlice): void {
   const receiver = readField(socket, '_receiver');
