@@ -45,9 +45,10 @@ interface MapParts<Entry> {
 }
 
 /**
- * Replicates a small map across several nodes and their disks. It has no leader, so both sides of a partition can
- * change it. A change is sent to all peers immediately. Anti-entropy repairs lost updates: a node compares with all
- * peers when it starts, with each new peer, and with one peer in each round.
+ * Replicates a small map, such as the broker's deny list or the mutes of alarms, across several nodes and their disks.
+ * It has no leader, so both sides of a partition can change it. A change is sent to all peers immediately. Anti-entropy
+ * repairs lost updates: a node compares with all peers when it starts, with each new peer, and with one peer in each
+ * periodic round.
  */
 export class GossipedMap<Entry> {
   readonly #node: HostNode;

@@ -9,16 +9,17 @@ export const samplePeriodMs = 60_000;
 const periodsMin = 5;
 
 /**
- * Detects growing queues. A queue is growing if it has been non-empty for five minutes, is longer than its minimum
- * since it was last empty, and is no shorter than five minutes ago.
+ * Detects that a rule, bridge, history, consumer or job does not keep up, so that the `backlog` health check can report
+ * it. A queue is growing if it has been non-empty for five minutes, is longer than its minimum since it was last empty,
+ * and is no shorter than five minutes ago.
  */
 export class GrowingBacklogs {
   /** For each non-empty queue, its last `periodsMin` sampled lengths and its minimum length since it was last empty. */
   #seen = new Map<string, { readonly recent: readonly number[]; readonly least: number }>();
 
   /**
-   * Takes a sample of the non-empty queues, each listed once, and returns the subjects of the growing ones. Tenant
-   * queues are skipped, because they are the tenant's responsibility.
+   * Takes a sample of the non-empty queues, each listed once, and returns the growing ones by the subject of their
+   * notice, such as `backlog of rule cool`. Tenant queues are skipped, because they are the tenant's responsibility.
    */
   sample(lags: readonly QueueLength[]): ReadonlySet<string> {
     const [earlier, growing] = [this.#seen, new Set<string>()];

@@ -1,3 +1,4 @@
+/** Descriptors ("wires") of the RPC methods that return the health findings of one node. */
 import { call } from '../cluster/rpc/contract.js';
 import type { Notice, RaisedConcern } from './node-health.js';
 import { defineWire, idempotent } from './operations/wire.js';
@@ -9,5 +10,7 @@ export const warningsWire = defineWire(
   call<void, readonly RaisedConcern[]>(idempotent),
 );
 
-/** Returns the notices of a node. */
+/**
+ * Returns the notices of a node: things that will fail unless a person acts, such as a certificate that expires soon.
+ */
 export const noticesWire = defineWire(warningsWire.service, 'notices', call<void, readonly Notice[]>(idempotent));

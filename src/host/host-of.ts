@@ -1,3 +1,7 @@
+/**
+ * Leads from a node's public object to its host: the internal `FeatureHost`, which has the node's options, environment
+ * and features.
+ */
 import { ClusterError } from '../base/errors.js';
 import type { FeatureHost } from './feature.js';
 import type { HostNode } from './host-node.js';

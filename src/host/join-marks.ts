@@ -1,8 +1,13 @@
+/**
+ * Persistent flags ("marks") that remember how a node without replication (the option `copies`) first joined a cluster.
+ * If a new node without that option joins a cluster that has it, it could acknowledge reports that nothing stores, so
+ * it refuses clients. The marks keep that decision across restarts, when the other nodes may be offline.
+ */
 import { emptyBytes } from '../base/bytes.js';
 import { readField } from '../base/errors.js';
 import type { FeatureHost } from './feature.js';
 
-/** State table in which a node without replication (the option `copies`) records how it first joined. */
+/** State table that holds the marks. */
 export const joinTable = 'joined-1';
 
 /**

@@ -13,7 +13,10 @@ const lagMetrics = {
 
 const periodMs = 5000;
 
-/** Periodically exports the lags of a node as metrics, until the returned function is called. */
+/**
+ * Periodically exports the lags of a node as metrics, until the returned function is called. A lag is the number of
+ * events that wait for a rule, bridge or other consumer, and the age of the oldest.
+ */
 export function exportLagMetrics(metrics: Metrics, clock: Clock, list: () => Promise<readonly Lag[]>): CancelTimer {
   if (metrics === noMetrics) return () => undefined;
   let shown: readonly Lag[] = [];

@@ -20,8 +20,9 @@ const lagsMax = 100;
 const readTimeoutMs = 500;
 
 /**
- * Collects the lags of the rules, bridges, histories, consumers and jobs of one node. The sources are only polled from
- * time to time, so there is no cost per event.
+ * Collects the lags of the rules, bridges, histories, consumers and jobs of one node. A lag is the number of events in
+ * a queue, and the age of the oldest. Each feature registers a source, a function that lists its queues, with `add`.
+ * The sources are only polled from time to time, so there is no cost per event.
  */
 export class Lags {
   readonly #clock: Clock;

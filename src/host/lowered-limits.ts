@@ -1,8 +1,9 @@
 import type { DataLoss, RetentionLimits } from './resource-kind.js';
 
 /**
- * Describes the data loss of a change that lowers retention limits. For each limit, `describe` says which data is
- * deleted at its new value.
+ * Describes the data that is lost when a change of a resource lowers its retention limits, so that the user sees it
+ * before the commit. `describe` has a function for each limit that says which data is deleted at its new value, such as
+ * `readings older than 1d`. The result carries the old limits, which still apply on disk for a grace period.
  */
 export function limitsToLoss(
   before: RetentionLimits,

@@ -1,3 +1,7 @@
+/**
+ * Capabilities: strings that a node announces in the hello message of each link, so that its peers know how it is set
+ * up and what its release supports.
+ */
 import { traitPrefix } from '../cluster/link/api.js';
 import type { ClusterParts } from './cluster-parts.js';
 

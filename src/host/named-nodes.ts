@@ -7,7 +7,7 @@ import { readField } from '../base/errors.js';
 export function countNamedNodes(options: unknown, address: string): number {
   const [nodes, seeds] = [readField(options, 'nodes'), readField(options, 'seeds')];
   if (Array.isArray(nodes)) return nodes.length;
-  // The seeds of a profile are only addresses where a node may be.
+  // The default seeds of a network profile, such as `local()`, are only addresses where a node may be.
   if (!Array.isArray(seeds) || seeds === readField(readField(options, 'profile'), 'seeds')) return 1;
   // The list may contain this node under another address.
   return seeds.some((seed) => seed !== address) ? Math.max(2, seeds.length) : 1;

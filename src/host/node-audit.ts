@@ -1,5 +1,8 @@
 import { AuditLog } from './audit-log.js';
 import { perNode } from './host-of.js';
 
-/** Returns the audit log of a node, which its consoles and guests share. */
+/**
+ * Returns the audit log of a node. Its consoles and its guests (programs that connect without joining, such as the
+ * command line) share it.
+ */
 export const auditOf = perNode('audit log', (host) => new AuditLog(host));

@@ -18,8 +18,10 @@ type OwnFeature<Options> = Feature<RunningFeature, unknown, Options>;
 export type StopStep = (name: string, stop: () => Promise<void>) => Promise<void>;
 
 /**
- * Manages the features of one node: starts each once, and stops them in order. The methods are documented in
- * `FeatureHost`.
+ * Manages the features of one node, which are its subsystems such as streams or the broker. `use` starts a feature
+ * once, after those that it needs, and `find` returns it only if it is running. `api` returns its application-facing
+ * object, and `keep` holds per-node singletons. A shutdown stops the features stage by stage (`StopStage`), and in
+ * reverse list order within a stage. This class implements the `FeatureHost` methods of the same names.
  */
 export class NodeFeatures<Options> {
   readonly #host: FeatureHost<Options>;
@@ -112,12 +114,15 @@ export class NodeFeatures<Options> {
     return Promise.all(Array.from(this.#running, ([name, running]) => step(name, async () => run(running))));
   }
 
-  /** See `RunningFeature.prepareStop`. */
+  /**
+   * Lets each running feature prepare for its stop, after the features of the stage `first` have stopped. They keep
+   * working afterwards.
+   */
   async prepareStop(): Promise<void> {
     for (const running of this.#running.values()) await running.prepareStop?.();
   }
 
-  /** See `RunningFeature.close`. */
+  /** Closes the running features in reverse start order, after the node has left the cluster. */
   close(): void {
     for (const running of [...this.#running.values()].toReversed()) running.close?.();
   }

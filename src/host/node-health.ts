@@ -74,6 +74,9 @@ const charactersMax = 500;
 /**
  * Collects everything that is wrong on a node. `status`, the console, the log and the metric all read from here, so a
  * health check needs to know none of them.
+ *
+ * A feature either raises a warning when something happens and clears it later (`raise`), or registers a check that is
+ * polled (`addCheck`). A check returns findings: warnings, or notices about something that has not failed yet.
  */
 export class NodeHealth {
   readonly #clock: { wallMs(): number };

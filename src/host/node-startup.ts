@@ -6,6 +6,11 @@ import { checkInteger, optionError } from '../base/option-checks.js';
 import { isThenable } from '../base/thenable.js';
 import type { Startup, StartupPart } from './startup.js';
 
+/**
+ * Implements `node.startup`, which delays the device listeners of a node until all its startup parts are ready. A part
+ * is a named promise that a feature or the application adds. It counts as failed if it rejects, and while it is
+ * overdue.
+ */
 export class NodeStartup implements Startup {
   readonly #clock: Clock;
   readonly #logger: Logger;

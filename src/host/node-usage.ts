@@ -13,8 +13,9 @@ const closedText = 'a connection was closed, because the heap stays near its lim
 const lossRemedy = 'raise the limit that the log names, or let the subscribers fetch their messages';
 
 /**
- * Returns the node's tracker of resource usage per principal. It reports refusals, and keeps a warning raised while
- * heap pressure is their cause.
+ * Returns the node's `Usage`, which tracks what each logged-in client (its `owner`) consumes, and refuses work above a
+ * quota or when the heap is nearly full. This file connects it to the log, the metrics and the health warnings. The
+ * warning about the heap stays raised for as long as the pressure lasts.
  */
 export const usageOf = perNode('usage', (host): Usage => {
   const { clock, logger, metrics, readHeap, readMemory, watchHeap } = host.environment;

@@ -1,3 +1,8 @@
+/**
+ * Decides whether a load balancer should send clients to a node. A node is ready when it is running, its startup parts
+ * (the promises added to `node.startup`) have resolved, its other components have opened, and no check reports an
+ * outage. The node's `startup` object also serves as the key under which its checks are registered.
+ */
 import type { Unlisten } from '../base/listeners.js';
 import type { Startup } from './startup.js';
 

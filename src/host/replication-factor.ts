@@ -2,16 +2,16 @@ import { readField } from '../base/errors.js';
 import type { HostNode } from './host-node.js';
 import { hostOf } from './host-of.js';
 
-/** The values of the node option `factor` that turn replication on. */
+/** The values of the node option `copies` that turn replication on: the number of replicas of all data. */
 export type ReplicationFactor = 2 | 3;
 
 /**
- * All values of the node option `factor`. With any of them, an acknowledgement waits for the sinks. With 1, data is
- * stored as it is without the option.
+ * All values of the node option `copies`. With any of them, the acknowledgement of a device report waits for its sinks:
+ * the streams, rules and bridges that select it. With 1, data is stored as it is without the option.
  */
 export type ReplicationOption = 1 | ReplicationFactor;
 
-/** The option `factor` of a node. */
+/** The option `copies` of a node. */
 export function replicationOptionOf(node: Pick<HostNode, 'parts'>): ReplicationOption | undefined {
   const factor = readField(hostOf(node).options, 'copies');
   return factor === 1 || factor === 2 || factor === 3 ? factor : undefined;
@@ -26,7 +26,9 @@ export function replicationFactorOf(node: Pick<HostNode, 'parts'>): ReplicationF
   return factor === 1 ? undefined : factor;
 }
 
-/** The option `lingerMax` of a node. */
+/**
+ * The option `lingerMax` of a node: the longest time that a report is delayed so that it shares a batch with others.
+ */
 export function lingerMaxMsOf(node: Pick<HostNode, 'parts'>): number {
   const lingerMaxMs = readField(hostOf(node).options, 'lingerMaxMs');
   return typeof lingerMaxMs === 'number' ? lingerMaxMs : 0;

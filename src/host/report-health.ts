@@ -21,7 +21,10 @@ const periodsToWarn = 5;
  */
 const lossAlertMs = 3_600_000;
 
-/** Exports the health findings of a node to its metric and its log, until the returned function is called. */
+/**
+ * Exports the health findings of a node, which are its warnings and notices, to its metric and its log, until the
+ * returned function is called. For each check, the metric is 0 without findings, 2 with an urgent one, and otherwise 1.
+ */
 export function reportHealth(parts: Parts, health: NodeHealth): Unlisten {
   const seenAtMs = new WeakMap<CheckedFinding, number>();
   const isUrgent = (finding: CheckedFinding): boolean => {

@@ -1,3 +1,8 @@
+/**
+ * The interface between the cluster's resources and the features that run them. A resource is a YAML document, such as
+ * a rule or a bridge, that `scalebus apply` commits to the registry. Its `kind` field selects the `ResourceKind` that
+ * checks it and runs it on the nodes.
+ */
 import type { TenantPhase } from '../cluster/access/tenant.js';
 import type { Field } from '../config/field.js';
 
@@ -87,7 +92,10 @@ export type RetentionLimits = Readonly<Record<string, number | undefined>>;
 export interface DataLoss {
   /** Descriptions such as `readings older than 1d`. Empty if nothing is discarded. */
   readonly texts: readonly string[];
-  /** The limits that still apply on disk during the grace period. If undefined, the data is deleted immediately. */
+  /**
+   * The earlier limits, which still apply on disk for a grace period so that a rollback can restore the data. If
+   * undefined, the data is deleted immediately.
+   */
   readonly limits?: RetentionLimits | undefined;
 }
 

@@ -1,3 +1,8 @@
+/**
+ * The note that restoring a backup leaves in a data directory. The restored cluster gets its own label (cluster name),
+ * and nodes with different labels ignore each other. The note enforces that label, so that restored nodes cannot join
+ * the original cluster.
+ */
 import { ClusterError } from '../base/errors.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 import type { StateStore } from '../io/storage/state-store.js';

@@ -19,8 +19,9 @@ export interface OneProcessOptions {
 type Parts = Pick<HostParts, 'clock' | 'logger'>;
 
 /**
- * Runs a resource in the process that acquires its lock. The other processes wait, and take over when that process
- * ends. Needs no registry.
+ * Runs a resource in only one of the processes that serve a machine, for example a device listener that they cannot
+ * share. The process that acquires the resource's lock runs it. The others wait, and take over when that process ends.
+ * Needs no registry.
  */
 export async function runInOneProcess(
   parts: Parts,

@@ -1,3 +1,8 @@
+/**
+ * Extension points through which features report what they store for tenants, the customers who share a cluster. The
+ * same search serves to remove a tenant's data and to report its usage. An item is one stored thing, such as a device
+ * or a registry key.
+ */
 import type { Tenant } from '../cluster/access/tenant.js';
 import type { ExtensionPoint } from './feature.js';
 

@@ -1,10 +1,14 @@
+/**
+ * Makes each node's zone (its tag `zone`, such as a rack or data center) known to the others, so that replicas can be
+ * spread over zones.
+ */
 import type { Membership } from '../cluster/membership/api.js';
 import type { SharedTable } from '../cluster/table/api.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 
 /**
- * Row of the `placement` table that holds a node's zone. Unlike the node's tags, a row is known before the node takes
- * part in a placement role. Earlier releases ignore it.
+ * Row of the `placement` table, which is replicated to all nodes, that holds a node's zone. Unlike the node's tags,
+ * this row arrives before the rows with which the node offers to hold data. Earlier releases ignore it.
  */
 const zoneRow = 'zone';
 

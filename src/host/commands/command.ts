@@ -1,3 +1,8 @@
+/**
+ * The types and functions with which features declare the commands of the `scalebus` program. A command reaches a
+ * cluster either through a console with a login token, or as a guest: a client of one node that does not join the
+ * cluster. A `Wire` is the typed descriptor of one method of a node's built-in services.
+ */
 import type { Group, ResolvedShape, Shape } from '../../config/field.js';
 import type { BuiltInService, Wire, WireInput, WireOutput } from '../operations/wire.js';
 import type { GuestNode } from './guest-node.js';

@@ -1,3 +1,6 @@
+/**
+ * The interface of a guest: a program, such as the command line, that connects to one node without joining the cluster.
+ */
 import type { Explanation } from '../../cluster/bus/explain.js';
 import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
 import type { SubscriptionInfo } from '../../cluster/bus/event-bus.js';
@@ -32,6 +35,7 @@ export interface NodeStats {
   readonly name: string;
   readonly members: readonly { readonly name: string; readonly status: string; readonly address: string }[];
   readonly links: readonly { readonly peer: string; readonly role: string; readonly bufferedBytes: number }[];
+  /** The state of the event traffic between this node and each of its peers. */
   readonly lanes: readonly BusLinkInfo[];
   readonly subscriptions: readonly SubscriptionInfo[];
   readonly topics: readonly TopicRate[];
