@@ -27,12 +27,13 @@ const heldMax = 4;
 const visitsMax = { in: 16, out: 256 };
 
 /**
- * The gossip socket of a node that has mutual TLS and no key. It passes datagrams only from and to addresses that some
- * node has declared as its own over TLS. It is not enough that the port of an address presents a valid certificate,
- * because an attacker could forward that port to a member.
+ * The gossip socket of a node that has mutual TLS and no cluster key, and so cannot authenticate the UDP datagrams
+ * themselves. It passes datagrams only from and to addresses that some node has declared as its own over TLS. It is not
+ * enough that the port of an address presents a valid certificate, because an attacker could forward that port to a
+ * member.
  *
- * A datagram from or to an unknown address is queued while this node verifies the address with a short guest connection
- * (a "visit").
+ * A datagram from or to an unknown address is queued while this node verifies the address with a "visit": a short TLS
+ * connection as a guest, which is a client that does not join the cluster.
  */
 export class CertifiedGossip implements DatagramSocket {
   readonly local: Address;

@@ -1,3 +1,7 @@
+/**
+ * Connects a guest, a process that is not a cluster member, to the registry. The registry is either embedded, which
+ * means that some nodes (the voters) keep it by Raft, or an external store.
+ */
 import { GuestLinks } from '../cluster/link/guest-links.js';
 import { guestNamePrefix } from '../cluster/link/hello-message.js';
 import { resolveLinkOptions } from '../cluster/link/link-options.js';
@@ -28,6 +32,7 @@ export interface RegistryGuest extends Voters {
 export interface RegistryGuestOptions extends Pick<GuestOptions, 'acceptedKeys' | 'tls'> {
   /** The address of any node, which is queried for the addresses of the voters. */
   readonly address: string;
+  /** The cluster key. */
   readonly key: string | undefined;
   readonly timeoutMs: number;
   readonly sessionMs: number;
@@ -73,7 +78,7 @@ export class VoterLinks {
   }
 }
 
-/** Rejects with `not-found` if the node knows no voters. */
+/** Connects to the embedded registry. Rejects with `not-found` if the node at `address` knows no voters. */
 export async function connectRegistry({
   address,
   timeoutMs,

@@ -5,8 +5,9 @@ import { hostTagPrefix } from './options/node-tags.js';
 import { guestContract } from './guests/guest-contract.js';
 
 /**
- * The members of the cluster with their tags. Gossip does not carry tags: they are read from the guest service that
- * every node provides. A member has no tags if its release predates them, or if this node has no link to it yet.
+ * The members of the cluster with their tags, which are key-value labels such as `zone`. Gossip does not carry tags, so
+ * they are read from the instances of a built-in service that every node provides (`guestContract`). A member has no
+ * tags if its release predates them, or if this node has no link to it yet.
  */
 export class TaggedMembers {
   readonly #membership: Pick<Membership, 'members' | 'findMember' | 'listen'>;

@@ -23,7 +23,10 @@ export type SheetRows = readonly (readonly SheetCell[])[];
 /** The sheet that an import reads. */
 export interface ChosenSheet {
   readonly rows: SheetRows;
-  /** The numeric cells that have a decimal point, as strings. See `NumberHints.exact`. */
+  /**
+   * The numeric cells that have a decimal point, as strings. They use a point in every locale, so an import must not
+   * infer from them how the numbers in text cells are written.
+   */
   readonly exact: ReadonlySet<string>;
   /** A note for the user that names the sheet, if it was chosen among several. */
   readonly notes: readonly string[];
@@ -86,8 +89,8 @@ function toCell(cell: unknown): SheetCell {
 }
 
 /**
- * Converts a sheet to comma-separated CSV, so that an import treats both formats alike. A number keeps its zero
- * padding, except in the columns marked in `isValue`.
+ * Converts a sheet to comma-separated CSV, so that an import treats both formats alike. `isValue` marks the columns
+ * that hold measured values. In the other columns, such as ids, a number keeps its zero padding.
  */
 export function sheetToCsv(rows: SheetRows, isValue: readonly boolean[] = []): Uint8Array {
   const quote = (cell: SheetCell, at: number): string => {

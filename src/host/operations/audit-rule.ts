@@ -3,14 +3,15 @@ import { readField } from '../../base/errors.js';
 import { toJson } from '../../base/plain-json.js';
 
 /**
- * An input field that identifies what is changed, or `at` for the node that a guest calls. A boolean field is given as
- * a tuple with its words for true and false.
+ * An input field that identifies what is changed, or `at` for the node to which a command is addressed. A boolean field
+ * is given as `[field, word for true, word for false]`.
  */
 export type SubjectField<Name extends string = string> = Name | readonly [Name, string, string];
 
 /**
- * Describes how the audit log records an operation. It is plain data, so that a node can audit its guests without
- * loading any operation.
+ * Describes how the audit log records an operation: as an action, and a subject that names what was changed. It is
+ * plain data, so that a node can audit the calls of its guests (programs that connect without joining, such as the
+ * command line) without loading any operation.
  */
 export interface AuditRule {
   /** The name of the action, such as `streams/{stream}/append`. */
@@ -26,7 +27,10 @@ export interface AuditRule {
    * Programs repeat the same request all day, so a console records it only once an hour, unless permission is denied.
    */
   readonly isPolled?: true;
-  /** The result is a commit of resources, which describes the change better than the input does. */
+  /**
+   * The result is a commit of resources, such as that of `apply`. Its revision and list of changes describe the change
+   * better than the input does.
+   */
   readonly isCommit?: true;
   /**
    * The method takes a name, or a list of names, instead of an object. For other methods a string input is a mistake

@@ -1,3 +1,7 @@
+/**
+ * Calls the built-in services of the cluster's nodes on behalf of an operation. A `Wire` is the typed descriptor of one
+ * method of such a service.
+ */
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
 import { ClusterError, errorText } from '../../base/errors.js';
 import { byMethod, findCapable } from '../capabilities.js';
@@ -29,7 +33,10 @@ export function requireService(rpc: RpcApi, { name }: BuiltInService): void {
   });
 }
 
-/** Calls a method. The response is not validated, because members are trusted to follow the method's types. */
+/**
+ * Calls a method. If only some nodes understand the input (`findAble`), it calls one of those. The response is not
+ * validated, because members are trusted to follow the method's types.
+ */
 export function callWire<W extends Wire>(
   rpc: RpcApi,
   wire: W,

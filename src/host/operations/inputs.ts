@@ -1,3 +1,7 @@
+/**
+ * Building blocks for declaring the inputs of operations and commands. Each input is a `Field`, which validates a
+ * value. `about` is its description for `--help` and the reference.
+ */
 import type { Field, Given, Presence, PresenceIn, Resolved } from '../../config/field.js';
 import { boolean, converted, count, data, either, list, text } from '../../config/kinds.js';
 import { findDurationMs } from '../../config/units.js';

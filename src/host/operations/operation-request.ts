@@ -1,3 +1,8 @@
+/**
+ * What the handler of an operation gets for one HTTP request to the console: the caller, the node, and the means to
+ * call built-in services. An area is a part of the console, such as `devices`, for which an account has the `view` or
+ * `manage` permission.
+ */
 import type { HeldItems, RetainedItems } from '../../cluster/access/held-items.js';
 import type { Principal, Permission } from '../../cluster/access/principal.js';
 import type { Usage } from '../../cluster/access/usage.js';
@@ -33,7 +38,10 @@ export interface RequestNode {
   readonly name: string;
   readonly bus: BusApi;
   readonly rpc: RpcApi;
-  /** Undefined on a guest, which does not know which nodes are lost. */
+  /**
+   * Undefined if the console runs in a guest, a process that is connected to a node but is not a member, and so does
+   * not know which nodes are lost.
+   */
   readonly cluster?: { readonly partition: { readonly lostCount: number } } | undefined;
   members(): readonly { readonly name: string; readonly status: string; readonly address: string }[];
 }
@@ -47,11 +55,11 @@ export interface OperationRequest {
   readonly caller: PermissionHolder;
   /** Returns the options for a call that is cancelled when the client disconnects, or after the `timeout` parameter. */
   readonly options: () => InvokeOptions;
-  /** Charges the items of a stream to the caller; see `InvokeOptions`. */
+  /** Charges the memory of a stream's buffered items to the caller. */
   readonly holdItems: (retained?: RetainedItems) => HeldItems | undefined;
   /**
-   * Tracks, for the heap guard, the memory that the caller holds in the cluster. Undefined for a browser's call, which
-   * holds none.
+   * Tracks the memory that the caller holds in the cluster, so that it cannot fill the heap. Undefined for a browser's
+   * call, which holds none.
    */
   readonly usage?: Usage;
   /** The headers `traceparent` and `tracestate` of the request. */
@@ -63,7 +71,8 @@ export interface OperationRequest {
 }
 
 /**
- * A method call by a CLI command that uses a login, after its caller has passed the permission check of the operation.
+ * A method call that the console relays for a CLI command that uses a login, after its caller has passed the permission
+ * check of the operation.
  */
 export interface RelayRequest<Input, Output> extends OperationRequest {
   /** Calls the method on the node that the command chose. */

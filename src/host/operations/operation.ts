@@ -1,3 +1,9 @@
+/**
+ * Declares operations. An operation is one request that people and tools can make to a feature, such as showing a
+ * bridge. A single declaration yields its HTTP endpoint (`http`), its command (`cli`), its permission check (`right`)
+ * and its audit entry. Usually both the endpoint and the command call one method of a built-in RPC service, which
+ * `wire` describes and which "the method" refers to below.
+ */
 import type { AdminArea } from '../../cluster/access/api.js';
 import type { MethodKind } from '../../cluster/rpc/api.js';
 import type { MethodDefinition } from '../../cluster/rpc/contract.js';
@@ -37,15 +43,15 @@ export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input
 
 type AnyWire = Wire<MethodDefinition<MethodKind, unknown, unknown>>;
 
-/** A permission for an area of the console. */
+/** A permission for an area, which is a part of the console such as `devices`. */
 export type AreaPermission = readonly ['view' | 'manage', AdminArea];
 
 /** Checks the caller's permissions that depend on the input. Throws `unauthorized`. */
 type PermissionCheck<Input> = { check(input: Input, caller: PermissionHolder): void }['check'];
 
 /**
- * Who may run an operation. `members`: only nodes and guests, which have the cluster key. `every-login`: everybody who
- * is logged in, because the result contains only what the caller may see.
+ * Who may run an operation. `members`: only programs that have the cluster key, which are nodes and guests such as the
+ * command line. `every-login`: everybody who is logged in, because the result contains only what the caller may see.
  */
 type DeclaredPermission<Http, Input> =
   | AreaPermission
@@ -56,7 +62,10 @@ type DeclaredPermission<Http, Input> =
 interface OperationInfo {
   /** One line for `--help`, OpenAPI and the reference. */
   readonly summary: string;
-  /** A permission that suffices without the area permission, and the input whose value it must list. */
+  /**
+   * An alternative to the area permission. For example, `['append', 'stream']` also admits a caller who has the
+   * `append` permission for the name in the input `stream`.
+   */
   readonly namedRight?: readonly [right: 'append' | 'start', input: string];
   /** Set if the operation responds with server-sent events. Describes those events. */
   readonly events?: string;
@@ -70,7 +79,7 @@ interface OperationInfo {
   readonly differs?: string;
 }
 
-/** A request that a person or a tool can make. docs/decisions/0042-declared-operations.md explains the parts. */
+/** An operation without its types. docs/decisions/0042-declared-operations.md explains the design. */
 export interface Operation extends OperationInfo {
   readonly kind: 'operation';
   readonly http: Address | undefined;
@@ -85,9 +94,14 @@ export interface Operation extends OperationInfo {
   readonly tenants?: TenantRule<unknown, unknown> | undefined;
   /** Throws `unauthorized` unless the caller may run the operation. */
   admit(input: object, caller: PermissionHolder): void;
+  /** Builds the input of the method from that of the operation. */
   send(input: object, requester: Requester): unknown;
+  /** Handles the HTTP request, and returns the response. */
   answer(input: object, request: OperationRequest): unknown;
-  /** `undefined` if the permission check is all that a command with a login needs to call the method. */
+  /**
+   * Calls the method on behalf of a command with a login. `undefined` if such a command may call it directly once the
+   * permission check has passed.
+   */
   relay?(input: unknown, request: RelayRequest<unknown, unknown>): unknown;
 }
 

@@ -2,8 +2,9 @@ import { ClusterError } from '../../base/errors.js';
 import { toClusterName } from '../../base/tenant-names.js';
 
 /**
- * Translates the input and output of an operation's method for a tenant. Every tenant call goes through it, over HTTP
- * and from a command.
+ * Translates the input and output of an operation's RPC method for a tenant. A tenant sees only its own objects, under
+ * short names, whereas their cluster names carry the tenant's prefix. Every tenant call goes through this translation,
+ * over HTTP and from a command.
  */
 export interface TenantCall<Input, Output> {
   /**
@@ -21,7 +22,8 @@ export interface TenantCall<Input, Output> {
 }
 
 /**
- * `by-view`: the operation has no method of its own, and uses only the bus, the methods of other operations, and what
+ * How an operation isolates tenants. `by-view` means that it needs no translation of its own, because it has no method:
+ * it uses only the bus and the methods of other operations, which the tenant's view of the node translates, and what
  * belongs to its caller.
  */
 export type TenantRule<Input, Output> = 'by-view' | TenantCall<Input, Output>;
