@@ -48,16 +48,21 @@ const slowModuleMs = 1000;
  * Manages the lifecycle of a node: joins the cluster, hosts the features, and stops everything in order. Applications
  * reach it through `AssembledCore`, features as `FeatureHost`.
  *
+ * It runs three kinds of components. The cluster parts (`RunningParts`) are membership, links, RPC and the bus.
+ * Features are the built-in subsystems, such as streams. Modules are things that were built on the node and registered
+ * with `onStop`, such as a listener. The getter `parts` is something else: the clock, logger and other facilities that
+ * modules use.
+ *
  * The state moves from `idle` through `starting`, `running` and `stopping` to `stopped`, and never back. A failed start
  * closes what it had opened and ends in `stopped`. `stop()` may be called in any state; it cancels a pending start and
  * waits for it.
  *
- * Start order: storage, cluster parts (`startParts`), `onLinked` hooks, wait for the peers' tables, `onJoined` hooks,
- * `onRunning` hooks.
+ * Start order: storage, cluster parts (`startParts`), `onLinked` hooks, wait for the peers' tables of services and
+ * subscriptions, `onJoined` hooks, `onRunning` hooks.
  *
- * Stop order, by default: drain the handlers, stop the features of the stage `first`, stop the modules, wait for the
- * last handlers, stop the other features, stop the cluster parts, close the storage. A step that fails does not prevent
- * the later ones.
+ * Stop order, by default: drain the application's handlers, stop the features of the stage `first`, stop the modules,
+ * wait for the last handlers, stop the other features, stop the cluster parts, close the storage. A step that fails
+ * does not prevent the later ones.
  *
  * Start, drain and stop each run at most once. Repeated calls share the same promise.
  */
@@ -469,7 +474,10 @@ async function whenSettled(parts: RunningParts, clock: Clock, cancel: CancelToke
   await waitUntil(clock, settleMsMax, () => cancel.cancelled || isSettled(parts), ...listens);
 }
 
-/** Every node serves the guest contract. A peer whose guest service is known has therefore sent its tables. */
+/**
+ * Every node registers the built-in service `guestContract`. A peer whose instance of it is known has therefore sent
+ * its tables.
+ */
 function isSettled({ membership, links, rpc }: RunningParts): boolean {
   const known = new Set(rpc.instances(guestContract.name).map((instance) => instance.node));
   const others = membership.members().filter((member) => membership.isAwaited(member));

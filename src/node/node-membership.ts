@@ -26,7 +26,10 @@ export interface NodeMembership extends Membership {
   isAwaited(member: Member): boolean;
   /** Calls the listener once, when another node has taken this node's name and this node must stop. */
   listenError(listener: (error: ClusterError) => void): Unlisten;
-  /** Records proof that the process with this name and epoch has ended. See `PartitionWatch.markEnded`. */
+  /**
+   * Stops counting the process with this name and epoch against the quorum, because it has provably ended. Passing a
+   * running member could give both sides of a partition a quorum.
+   */
   markEnded(nodeId: NodeId): void;
   /** Supplies the links, for probes that do not get through over UDP. */
   attachStreams(links: Links): void;

@@ -1,3 +1,9 @@
+/**
+ * The operations and commands that every node has, whatever its features. An operation declares one request with its
+ * HTTP endpoint (`http`), its permission (`right`) and the built-in RPC method that it calls (`wire`). `answer` handles
+ * the HTTP request, and `relay` calls the method for a command that is logged in to a console. Commands reach a node
+ * through `guest`, a client that does not join the cluster.
+ */
 import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
 import type { BusEvent } from '../cluster/bus/api.js';
 import type { ServiceInstance } from '../cluster/rpc/api.js';
@@ -376,11 +382,15 @@ function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
   return { ...message, ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
 }
 
+/**
+ * Removes system headers. If a broker would retain the event and a quota limits that, adds the account to be charged.
+ */
 function withRetainer(given: GuestMessage, { principal }: PermissionHolder): GuestMessage {
   const message = fromClient(given);
   return message.headers === undefined ? message : { ...message, headers: signEvent(message.headers, principal) };
 }
 
+/** Removes system headers. If the request commands a device or changes an alarm, adds the caller for the history. */
 function signed(message: GuestMessage, { name, principal }: PermissionHolder): GuestMessage {
   return { ...message, headers: signRequest(message.topic, fromClient(message).headers ?? {}, name, principal.scope) };
 }

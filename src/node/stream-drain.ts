@@ -10,8 +10,9 @@ interface StreamLimits {
 }
 
 /**
- * Decides when a shutdown ends the streams that have no deadline. An active stream may be an export, so it gets the
- * whole `drain` time. An idle stream may be waiting for events that this node no longer receives, so its reader is
+ * Decides when a shutdown ends the streaming RPC calls that this node serves and that have no deadline. (They are
+ * unrelated to the streams that are recorded on disk.) An active stream may be an export, so it gets the whole time of
+ * the option `drain`. An idle stream may be waiting for events that this node no longer receives, so its reader is
  * better served by another node.
  */
 export class StreamDrain {

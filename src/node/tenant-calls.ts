@@ -1,3 +1,7 @@
+/**
+ * Translates the node's built-in methods for logins of a tenant. A tenant uses its own topic names: `input` maps them
+ * to the names that they have in the cluster, and `output` maps results back and omits what the tenant must not see.
+ */
 import { findOwnEvent, toClusterPatterns, toOwnMessage, toPublishedTopic } from '../cluster/access/tenant-bus.js';
 import type { BusEvent, Receipt } from '../cluster/bus/api.js';
 import type { ServiceInstance } from '../cluster/rpc/api.js';

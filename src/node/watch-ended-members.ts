@@ -11,8 +11,8 @@ import { readProcessInfo } from '../io/nodejs/process-info.js';
 import type { NodeMembership } from './node-membership.js';
 
 /**
- * Hello capability of a node that advertises the address of its own socket. Any other address may belong to a proxy,
- * whose exit would be indistinguishable from that of the node.
+ * The capability with which a node announces on its links that it advertises the address of its own socket. Any other
+ * address may belong to a proxy, whose exit would be indistinguishable from that of the node.
  */
 export const ownAddressCapability = 'own-address';
 
@@ -40,9 +40,12 @@ const endedTopic = 'scalebus.ended';
 const addressesMax = 1024;
 
 /**
- * Reports to the membership which processes have provably ended, so that they do not count as the other side of a
- * partition (decision 133). A refusal or a reset alone is no proof, because a firewall can send them too. A crashed
- * node with a data directory keeps counting, because its data is unreachable.
+ * Reports to the membership which processes have provably ended. A member that merely vanishes may be on the other side
+ * of a partition, so it keeps counting against the quorum; an ended one does not (decision 133).
+ *
+ * Proof is a graceful leave, a link that reports the exit of the process, a different node at the same address, or an
+ * announcement by gossip. A refusal or a reset alone is no proof, because a firewall can send them too. A crashed node
+ * with a data directory keeps counting, because its data is unreachable.
  */
 export function watchEndedMembers(
   { membership, links }: { readonly membership: NodeMembership; readonly links: LinkManager },

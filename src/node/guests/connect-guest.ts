@@ -1,3 +1,7 @@
+/**
+ * Connects a guest: a program, such as the command line, that uses the cluster through one node without becoming a
+ * member. Each method of the guest is an RPC call to that node's built-in service, `guestContract`.
+ */
 import { GuestLinks } from '../../cluster/link/guest-links.js';
 import { guestNamePrefix } from '../../cluster/link/hello-message.js';
 import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';

@@ -8,8 +8,9 @@ import type { GuestCall } from './guest-contract.js';
 import { findAddress } from '../../base/address.js';
 
 /**
- * Records the changes that guests make in the audit log. All calls of a guest pass through the node that it is
- * connected to, and console calls do not, so each change is recorded once.
+ * Records in the audit log the changes that guests make. A guest is a program, such as the command line, that connects
+ * to one node without joining the cluster. All its calls pass through that node, and console calls do not, so each
+ * change is recorded once.
  */
 export class GuestAudit {
   readonly #log: AuditLog;
@@ -51,7 +52,10 @@ export class GuestAudit {
       this.#log.record({ ...change, subject: findSubject(rule, request.input, output, request.node), result }, kind);
   }
 
-  /** Records a change that the command line made directly at the voters, bypassing its node. */
+  /**
+   * Records a change that the command line made directly at the nodes that keep the registry (the voters), bypassing
+   * its own node.
+   */
   #report(request: GuestCall, context: CallContext): void {
     const read = (field: string): string => fieldToText(request.input, field);
     const change = { action: read('action'), subject: read('subject'), result: read('result') };

@@ -1,3 +1,7 @@
+/**
+ * The RPC contract between a node and its guests. A guest is a program, such as the command line, that connects to one
+ * node without joining the cluster. The node publishes, subscribes and calls on its behalf.
+ */
 import { call, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { Explanation } from '../../cluster/bus/explain.js';
 import type { BusEvent, Receipt } from '../../cluster/bus/api.js';

@@ -31,8 +31,10 @@ import { GuestAudit } from './guest-audit.js';
 import { logLevelHandlers } from '../telemetry/log-level-handlers.js';
 
 /**
- * Registers the built-in service through which guests use this node; see docs/decisions/0005-guests.md. The returned meter must stop before
- * the bus.
+ * Registers the built-in service through which guests use this node. A guest is a program, such as the command line,
+ * that connects without joining the cluster, and the node publishes, subscribes and calls on its behalf; see
+ * docs/decisions/0005-guests.md. Returns the meter that counts published events for `stats`, which must stop before the
+ * bus.
  */
 export function serveGuests(parts: RunningParts, environment: NodeEnvironment, log: AuditLog): TopicMeter {
   const meter = new TopicMeter({ bus: parts.bus, clock: environment.clock });

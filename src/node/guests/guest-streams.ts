@@ -4,8 +4,12 @@ import { streams } from '../../state/streams/feature.js';
 import { streamAccessContract, streamAccessHandlers } from '../../state/streams/stream-access.js';
 
 /**
- * Lets guests use streams on any node. It is separate from `serveGuests`, because a node of `scalebus/core` has no
- * streams.
+ * Registers the service through which guests use recorded streams on any node. A guest is a program, such as the
+ * command line, that connects without joining the cluster. This is separate from `serveGuests`, because a node of
+ * `scalebus/core` has no streams.
+ *
+ * It adds two checks to the removal of a stream. `refuseUsed` rejects if the stream is in use. `findDeclared` reports
+ * afterwards whether a resource still declares the stream, and whether it exists again (`isBack`).
  */
 export const guestStreams = defineFeature({
   name: 'streams of guests',

@@ -11,8 +11,9 @@ const stopWaitMs = 5000;
 const pollIntervalMs = 250;
 
 /**
- * Rejects with `in-use` if a job, a history or a bridge runs on this stream, whether it was started by a resource, an
- * option or a program.
+ * Guards the removal of a stream that was not confirmed with `--yes`. Jobs, histories and bridges keep their data in
+ * streams, whose names identify that owner. Rejects with `in-use` for the stream of a job, and for that of a running
+ * history or bridge, whether it was started by a resource, an option or a program.
  */
 export async function refuseUsedStream(host: FeatureHost, stream: string): Promise<void> {
   if (stream.startsWith('scalebus-job.')) {
