@@ -98,7 +98,7 @@ export class ApiTokens {
   readonly #revocations = new Revocations();
   /**
    * Ids of tokens that were revoked while the registry was unavailable. Each console that was notified deletes them
-   * there as soon as it can.
+   * from the registry as soon as it can.
    */
   readonly #ended = new BoundedMap<string, true>(10_000);
   readonly #deletions: PendingRevocations;
@@ -134,7 +134,8 @@ export class ApiTokens {
   }
 
   /**
-   * Returns the caller if the token is valid and its creator's password is unchanged. May reject with an `EarlyLogin`.
+   * Returns the caller if the token is valid and its creator's password is unchanged. Rejects with an `EarlyLogin` if
+   * the node is still loading its accounts.
    */
   async check(token: string): Promise<Caller | undefined> {
     const { clock, access, logins } = this.#parts;
@@ -164,8 +165,9 @@ export class ApiTokens {
   }
 
   /**
-   * Creates a token. Without `hasPassword`, it is a child of the caller's token and ends with it. Rejects with
-   * `unauthorized`, `not-found` without a registry, `too-large` or `overloaded`.
+   * Creates a token. If `hasPassword` is false and the caller has logged in with a token, the new token is a child of
+   * that one and ends with it. Rejects with `unauthorized`, `not-found` without a registry, `too-large` or
+   * `overloaded`.
    */
   async create(
     caller: Caller,

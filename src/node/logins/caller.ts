@@ -61,7 +61,11 @@ export interface LoginInfo {
   readonly endMs?: number;
 }
 
-/** The sender of a request. Its principal is looked up on each use, so a role change takes effect immediately. */
+/**
+ * The authenticated sender of a request to the console, or an RSocket client that has logged in. Its principal is the
+ * object that holds its permissions and quotas. They come from its account, or else its roles, or else `mayChange`, and
+ * an API token can narrow them. The principal is looked up on each use, so a role change takes effect immediately.
+ */
 export class Caller {
   readonly name: string;
   readonly account: string | undefined;
@@ -73,7 +77,10 @@ export class Caller {
   readonly #mayChange: boolean;
   readonly #roles: readonly string[] | undefined;
   readonly #findPrincipal: () => Principal;
-  /** Caches the token's principal, with the creator's principal from which it was derived. */
+  /**
+   * Caches the token's principal (`own`), with the principal of the token's creator (`maker`) from which it was
+   * derived.
+   */
   #narrowed: readonly [maker: Principal, own: Principal] | undefined;
 
   /** With `roles`, the user has only the permissions of those roles. */
@@ -122,7 +129,10 @@ export class Caller {
     return this.account !== undefined || this.#roles !== undefined;
   }
 
-  /** `name` is a topic without wildcards, a service, a stream or an area. */
+  /**
+   * Whether the caller has a permission for `name`, which is a topic without wildcards, a service, a stream, or an area
+   * of the console such as `devices`.
+   */
   allows(right: Permission, name: string): boolean {
     return this.principal.allows(right, name);
   }

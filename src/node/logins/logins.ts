@@ -52,7 +52,10 @@ export interface KnownUser {
   readonly hasEnded?: () => boolean;
 }
 
-/** A user with its credentials. `key` changes whenever `hashedKey` or `password` does. */
+/**
+ * A user with its credentials. An account can log in with a key, whose SHA-256 is `hashedKey`, or with a password,
+ * whose stored hash is `password`. `key` is derived from both, so it changes whenever one of them does.
+ */
 interface StoredUser extends Required<Pick<KnownUser, 'user' | 'key'>> {
   readonly hashedKey: Uint8Array | undefined;
   readonly password?: string | undefined;
@@ -101,6 +104,10 @@ export class Logins {
     if (this.#find(name) === undefined) throw new EarlyLogin('this node is loading its accounts');
   }
 
+  /**
+   * Creates the data of a session. Its `proof` is an HMAC of the token, keyed with the user's credentials, which
+   * `resume` verifies.
+   */
   toSession({ user, key }: KnownUser, token: string): SessionUser {
     return key === undefined ? { user } : { user, proof: this.#sources.secrets.hmac(key, textToBytes(token)) };
   }
@@ -118,6 +125,7 @@ export class Logins {
       : undefined;
   }
 
+  /** Returns which of the user's credentials the given secret matches, if any. */
   async #findProof(
     { user, hashedKey, password }: StoredUser,
     given: Uint8Array,

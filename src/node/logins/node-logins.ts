@@ -1,3 +1,7 @@
+/**
+ * Assembles the login checks of a node's entry points, which are its consoles and its RSocket logins. A session is the
+ * login of a browser. It is held by the node that opened it, and the other consoles look it up there.
+ */
 import { createHash } from 'node:crypto';
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import { waitUntil } from '../../base/time/waiting.js';

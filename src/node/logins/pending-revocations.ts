@@ -17,8 +17,9 @@ const retryMs = 1000;
 const idsMax = 10_000;
 
 /**
- * Retries ending logins whose store (a node or the registry) did not respond. Each store has one timer and gets one
- * call at a time.
+ * Retries revocations that could not be stored, so that a logout or a revoked API token takes effect once its store
+ * responds again. The store is the node that holds a browser's session, or the registry for a token. Each store has one
+ * timer and gets one call at a time.
  */
 export class PendingRevocations {
   readonly #parts: PendingRevocationDeps;

@@ -31,7 +31,10 @@ const storedFields = fields({
   rights: tokenPermissions,
   /** The id of the token with which this one was created. */
   parent: text(),
-  /** Password mark of the creator, set only if that account is a resource. See `FindPasswordMark`. */
+  /**
+   * A fingerprint of the creator's password, by which a token is found to be obsolete after a password change. Set only
+   * if the creator's account is a resource.
+   */
   mark: text(),
   createdMs: time,
   expiresMs: time,
@@ -39,7 +42,7 @@ const storedFields = fields({
   hash: text({ required: true, pattern: /^[A-Za-z\d+/]{43}=$/ }),
 });
 
-/** A token as the registry stores it. */
+/** An API token as the registry stores it. The secret itself is never stored. */
 export type StoredToken = Resolved<typeof storedFields>;
 
 /** Extracts the token id from a registry path. */

@@ -14,6 +14,10 @@ export interface TokenListParts {
   readonly registry: Pick<Registry, 'list'>;
   readonly clock: Clock;
   readonly logger: Logger;
+  /**
+   * Resolves with a lookup of password marks. A mark is a fingerprint of an account's password. A token stores that of
+   * its creator, and has ended once the two differ.
+   */
   readonly readMarks: () => ReturnType<typeof readPasswordMarks>;
 }
 
@@ -21,6 +25,7 @@ export interface TokenListParts {
 export interface LiveToken {
   readonly id: string;
   readonly stored: StoredToken;
+  /** The number of characters of its value in the registry. */
   readonly length: number;
 }
 
@@ -39,11 +44,15 @@ const unitLength = 500;
 const unitsMax = { ofTenant: 1000, ofCluster: 10_000 };
 /**
  * The second half of the cluster's quota is reserved for owners that use little, so that other owners cannot lock them
- * out.
+ * out: once the cluster uses more than `places` units, an owner may use only `placesOfOwnerMax`.
  */
 const crowded = { places: unitsMax.ofCluster / 2, placesOfOwnerMax: 10 };
 
-/** Reads all tokens, in time slices. Concurrent requests share one read, and each token is parsed only once. */
+/**
+ * Reads all API tokens from the registry and separates the valid from the ended ones, so that `ApiTokens` can list
+ * them, enforce quotas and clean up. It yields to the event loop while it parses. Concurrent requests share one read,
+ * and each token is parsed only once.
+ */
 export class TokenList {
   readonly #parts: TokenListParts;
   readonly #serialize = createSerializer();

@@ -19,8 +19,9 @@ export interface ProcessPosition {
 }
 
 /**
- * Derives the options of one process. The first process keeps the name, the port and the registry vote, so that a
- * single node can grow into several.
+ * Derives the options of one process when a machine runs several, with one node each (`runProcesses`). Each gets its
+ * own name, port and data directory. The first process keeps the name and the port, and is the only one that can be a
+ * voter of the registry, so that a single node can grow into several.
  */
 export function toProcessOptions(given: NodeOptions, { number, group, seeds }: ProcessPosition): NodeOptions {
   // Normalize to one spelling per option, so that the overrides below cannot set an option twice.

@@ -13,7 +13,10 @@ import { toProcessOptions } from './process-options.js';
 import type { ProcessReport } from './supervised-process.js';
 import { Supervisor } from './supervisor.js';
 
-/** Runs this program again in several processes, until the signal aborts. Rejects if one of them fails before all are ready. */
+/**
+ * The parent process of `runProcesses`. It forks this program several times with `node:cluster`, and carries out the
+ * decisions of `Supervisor` until the signal aborts. Rejects if one of the processes fails before all are ready.
+ */
 export async function supervise(processes: number | 'auto', options: NodeOptions, signal: AbortSignal): Promise<void> {
   if (cluster.isWorker) throw new ClusterError('invalid-options', workerText);
   const count = countProcesses(processes);

@@ -9,7 +9,11 @@ import { LocalConnections } from './local-connections.js';
 import { toProcessOptions } from './process-options.js';
 import { drainWaitMs } from './supervisor.js';
 
-/** A message from a process to its supervisor. */
+/**
+ * A message from a process to its supervisor, the parent process that has forked it. `address` means that its node has
+ * joined the cluster. `refused` means that it could not be drained, which is to move its work to other nodes and then
+ * stop.
+ */
 export type ProcessReport =
   | { readonly scalebus: 'address'; readonly address: string }
   | { readonly scalebus: 'ready' }

@@ -3,7 +3,10 @@ import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
 
-/** `drain`: stop once all replicas are complete. `kill`: terminate immediately. */
+/**
+ * `drain`: move the node's work to the others, and stop once all replicas are complete. `stop`: shut down gracefully.
+ * `kill`: terminate immediately.
+ */
 export type ProcessCommand = 'drain' | 'stop' | 'kill';
 
 /** The side effects of a supervisor. Processes are numbered from 1. */

@@ -2,8 +2,8 @@ import type { SubscriptionStats } from '../../cluster/bus/api.js';
 import type { ProcessUsage } from '../../io/metrics/process-usage.js';
 
 /**
- * Input of the guest service's `stats` that requests a `NodeSummary`. A node of an earlier release responds with all
- * rows and without `totals`.
+ * Input of a node's built-in `stats` method that requests a `NodeSummary`. A node of an earlier release responds with
+ * all rows and without `totals`.
  */
 export interface SummaryQuery {
   /** Maximum number of subscriptions, lanes and topics. The rows that lose or queue the most events come first. */
@@ -18,7 +18,10 @@ export interface SubscriptionSummary extends SubscriptionStats {
   readonly patterns: readonly string[];
 }
 
-/** The events from one node to another. */
+/**
+ * Counters of a lane, which carries the events from this node to the peer `node`. `inFlight` events are not
+ * acknowledged yet, and take `heldBytes` of memory.
+ */
 export interface LaneSummary {
   readonly node: string;
   readonly linked: boolean;

@@ -30,13 +30,21 @@ export interface Receivers {
 }
 
 type NodeView = Explanation & { readonly similar?: readonly SimilarSubscription[] };
+/**
+ * A subscription whose pattern matches. `local` means that it takes events of its own node, and `broker` that it takes
+ * those of other nodes.
+ */
 type Match = NodeView['subscriptions'][number];
 type Verdict = Pick<Receiver, 'gets' | 'reason'>;
 
 const explain = defineWire(guestContract, 'explain', call<ExplainQuery, NodeView>());
 const receiversMax = 500;
 
-/** Compares the publisher's routes with the subscriptions that each node actually has. */
+/**
+ * Explains, for `GET /api/receivers`, which subscriptions in the cluster would get an event that the node `from`
+ * publishes on the topic `given`, and why the others would not. It compares the publisher's routes with the
+ * subscriptions that each node actually has.
+ */
 export async function explainReceivers(
   own: RequestNode,
   given: string,

@@ -3,7 +3,10 @@ import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
 import { updateInTurns } from '../../io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 
-/** One node's contribution to the figures of the fleet. */
+/**
+ * One node's contribution to the figures of the fleet: the headline numbers that the console shows for the whole
+ * cluster, such as connected devices and active alarms.
+ */
 export interface NodeFigures {
   /** Time since the start of the node, by its monotonic clock. */
   readonly upMs: number;

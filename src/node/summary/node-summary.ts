@@ -22,7 +22,10 @@ export interface SummarySources {
 const matchesMax = 100;
 const similarMax = 10;
 
-/** The counters of a node with a limited number of rows. */
+/**
+ * Reads the counters of a node for the console. Each list is limited to `rowsMax` rows, and prefers those that queue or
+ * lose the most, or the busiest topics. `lanes` describes the event traffic to each peer.
+ */
 export async function readSummary(
   sources: SummarySources,
   query: SummaryQuery,
@@ -58,7 +61,10 @@ export async function readSummary(
   };
 }
 
-/** The explanation of a topic, with the subscriptions that nearly match it. */
+/**
+ * Explains which subscriptions and nodes would get an event on a topic, and adds the local subscriptions that nearly
+ * match it.
+ */
 export async function explainWithSimilar(
   sources: SummarySources,
   topic: string,
