@@ -53,8 +53,8 @@ export interface KnownUser {
 }
 
 /**
- * A user with its credentials. An account can log in with a key, whose SHA-256 is `hashedKey`, or with a password,
- * whose stored hash is `password`. `key` is derived from both, so it changes whenever one of them does.
+ * A user with its credentials. An account can log in with a key, whose SHA-256 is `hashedKey`, or with a password, for
+ * which `password` holds the password or its hash. `key` is derived from both, so it changes whenever one of them does.
  */
 interface StoredUser extends Required<Pick<KnownUser, 'user' | 'key'>> {
   readonly hashedKey: Uint8Array | undefined;
