@@ -1,3 +1,8 @@
+/**
+ * The types that rules and bridges share with the compiler of their expressions, such as `value.temperature > 80`.
+ * Expressions are written in CEL, the Common Expression Language, and each is compiled to a function of a message.
+ */
+
 /** A message on its way through a rule: a value with the topic that it came on. Steps share it, so it is read-only. */
 export interface RuleMessage {
   readonly topic: string;
@@ -58,7 +63,8 @@ export interface WallClock {
 }
 
 /**
- * Decides when an expression is compiled. `add` returns `undefined` for an invalid expression that was compiled
+ * Lets a large rule compile its expressions in time slices, so that it does not block the event loop. `add` either
+ * calls `compile` immediately or defers it. It returns `undefined` for an invalid expression that was compiled
  * immediately.
  */
 export interface CompileLater {

@@ -5,7 +5,10 @@ import { isBytes, isMap, isPlainObject, isSet } from '../base/data.js';
 import { ClusterError } from '../base/errors.js';
 import type { WallClock } from './api.js';
 
-/** A clock without `afterTurn` belongs to a caller that limits its own running time. */
+/**
+ * `afterTurn` runs a callback after the current event loop turn. A clock without it belongs to a caller that limits its
+ * own running time.
+ */
 type BudgetClock = WallClock & Partial<Pick<Clock, 'afterTurn'>>;
 
 /**
@@ -29,8 +32,9 @@ export const errorSteps = 300;
 const depthMax = 64;
 
 /**
- * Minimum remaining quota for starting deferrable work. Events need more, so that they leave capacity for the work that
- * they cause.
+ * Minimum remaining quota for starting something that can be deferred. `event` is accepting a new event, and `work` is
+ * what a rule does later, such as running timers and sending outputs. Events need more, so that they leave capacity for
+ * the work that they cause.
  */
 const stepsToBegin = { event: 0.75 * quotaStepsMax, work: 0.5 * quotaStepsMax };
 
@@ -44,9 +48,12 @@ export const quotaRetryMs = 100;
 const refusalMs = 50;
 
 /**
- * Meters the expression work of one tenant on one node, with a limit per evaluation and a token bucket (the quota)
- * across evaluations. The first limit alone would not be enough, because a tenant chooses how many rules, steps and
- * expressions an event passes through. Evaluations never overlap, so one object counts them all.
+ * Keeps the rule expressions of one tenant from monopolising the CPU of a node. A tenant is a customer who shares the
+ * cluster, and work is measured in abstract steps, which the instrumented evaluator charges with `spend` and `weigh`.
+ *
+ * There is a limit per evaluation, and a token bucket (the quota) across evaluations. The first limit alone would not
+ * be enough, because a tenant chooses how many rules and expressions an event passes through. Evaluations never
+ * overlap, so one object counts them all.
  */
 export class Budget {
   static readonly #byClock = new WeakMap<WallClock, Map<string, Budget>>();

@@ -1,3 +1,7 @@
+/**
+ * The functions that scalebus adds to CEL, the expression language of rules, bridges and device profiles. They cover
+ * rounding, geography, times, maps and binary payloads. `createEnvironment` registers them with the CEL library.
+ */
 import { base64ToBytes } from '../base/base64.js';
 import { isDate, isMap } from '../base/data.js';
 import { textToTime, timeToDate, timeToText } from '../base/date-text.js';
@@ -88,6 +92,9 @@ type TypedFunction = readonly [signature: string, run: (...values: never[]) => u
 
 const numberTypes = ['Int8', 'Uint8', 'Int16', 'Uint16', 'Int32', 'Uint32', 'Float32', 'Float64'] as const;
 
+/**
+ * Creates a method of bytes that reads a number at an offset, such as `uint16le(2)`. An empty `order` means big-endian.
+ */
 function numberReader(type: (typeof numberTypes)[number], order: '' | 'le', number: string): TypedFunction {
   const length = Number(type.replace(/\D+/, '')) / 8;
   const getter = `get${type}` as const;
@@ -111,6 +118,7 @@ export function hexToBytes(text: string): Uint8Array {
   return Uint8Array.from(groups.join('').match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 }
 
+/** Extracts `count` bits from a number, starting at bit `lowest`. Bit 0 is the least significant. */
 function bits(value: unknown, lowest: bigint, count: bigint): number {
   return Math.floor(Number(value) / 2 ** Number(lowest)) % 2 ** Number(count);
 }
@@ -181,6 +189,7 @@ function inPolygon(givenLat: unknown, givenLon: unknown, polygon: unknown): bool
   return isInside;
 }
 
+/** Returns a corner with its longitude relative to the longitude `origin`, between -180 and 180. */
 function toCorner(corner: unknown, origin: number): [lat: number, lon: number] {
   if (!Array.isArray(corner)) throw new Error('a corner of a polygon is [lat, lon]');
   return [toNumber(corner[0]), ((toNumber(corner[1]) - origin + 540) % 360) - 180];

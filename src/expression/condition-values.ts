@@ -1,7 +1,10 @@
 /**
- * Finds the values that made a condition true. This reads fields and does arithmetic, but runs no loops and no
- * application functions. It therefore cannot fail, has no side effects, and its cost depends only on the length of the
- * condition.
+ * Finds the values that made a CEL condition true, so that an alarm can state why it was raised. For
+ * `value.temperature > 80`, the result may be the path `value.temperature` with the value 85 and the bound `> 80`.
+ *
+ * This reads fields and does arithmetic, but runs no loops and no application functions. It therefore cannot fail, has
+ * no side effects, and its cost depends only on the length of the condition. In the AST of cel-js, `id` is a variable,
+ * `value` a literal, `call` a function call and `rcall` a method call.
  */
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
 import { isShortList } from '../base/value-paths.js';
@@ -85,6 +88,10 @@ function explain(node: ASTNode, expected: boolean, scope: Scope): Found {
   return bounded === undefined ? read : [bounded, ...read];
 }
 
+/**
+ * Describes `side` as a value that satisfies `side operator other`, if both are numbers and `side` reads a field under
+ * `roots`.
+ */
 function findBounded(side: ASTNode, operator: Operator, other: ASTNode, scope: Scope): ConditionValue | undefined {
   const [value, limit] = [evaluate(side, scope.message), evaluate(other, scope.message)];
   if (typeof value !== 'number' || typeof limit !== 'number' || !Number.isFinite(limit)) return undefined;

@@ -1,6 +1,8 @@
 /**
- * Counts the evaluation steps of expressions that belong to the cluster operator. Those of tenants are metered by
- * `meterExpression`. cel-js has no hook for this, so this file patches internals that are not in its type declarations.
+ * Counts the work of a CEL expression in abstract steps, so that a long evaluation can be interrupted before it blocks
+ * the event loop. This file is for the rules of the cluster operator, which are the rules that belong to no tenant.
+ * Those of tenants are metered by `meterExpression`. cel-js has no hook for this, so this file patches internals that
+ * are not in its type declarations.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { assert } from '../base/assert.js';
@@ -126,7 +128,9 @@ function countMap(node: ASTNode, fieldCount: number, counter: StepCounter): void
 }
 
 const preparedEvaluators = new WeakSet<Evaluator>();
-/** Errors that were already charged for. A sliced evaluation rethrows the same error in every slice. */
+/**
+ * Errors that were already charged for. An evaluation that runs in time slices rethrows the same error in every slice.
+ */
 const paidErrors = new WeakSet<Error>();
 
 /**
@@ -154,8 +158,8 @@ export function prepareEvaluator(evaluator: Evaluator, counter: StepCounter): bo
 const firstNames = new WeakMap<object, string>();
 
 /**
- * Reduces a wide object to its first field, from which cel-js derives the type of the object. To find that field, V8
- * enumerates all of them, which a loop would repeat for every item.
+ * Reduces a wide object, which has more than `narrowFieldsMax` fields, to its first field, from which cel-js derives
+ * the type of the object. To find that field, V8 enumerates all of them, which a loop would repeat for every item.
  */
 function toNarrow(fields: object, counter: StepCounter): object {
   const known = firstNames.get(fields);

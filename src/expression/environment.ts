@@ -7,19 +7,20 @@ import { toData } from './plain-values.js';
 import { matchesFunction } from './parse-expression.js';
 
 export interface EnvironmentOptions {
-  /** Selects the operator overloads. Bridges use `rules`. */
+  /** Selects the operator overloads: `profiles` for device profiles, and `rules` for rules and bridges. */
   readonly arithmetic: keyof typeof ownOperators;
   /**
    * User-defined functions. Each replaces all built-in overloads of its name, so adding a built-in function cannot
    * break an existing program.
    */
   readonly functions?: RuleFunctions;
+  /** If true, an undeclared variable has the type `dyn` instead of being an error. */
   readonly acceptsEveryName?: boolean;
 }
 
 /**
- * Creates a CEL environment with all functions and no variables. Throws `invalid-options` if CEL does not allow the
- * name of a function.
+ * Creates a cel-js environment, in which expressions are type-checked and parsed. It has all functions and operators,
+ * and no variables. Throws `invalid-options` if CEL does not allow the name of a function.
  */
 export function createEnvironment({ arithmetic, functions = {}, acceptsEveryName }: EnvironmentOptions): Environment {
   const ownNames = Object.keys(functions);
@@ -47,7 +48,8 @@ function createBase(arithmetic: EnvironmentOptions['arithmetic'], ownNames: read
     enableOptionalTypes: true,
     limits: { maxAstNodes: 2000, maxDepth: 64 },
   });
-  // Rules have no == between a double and an integer, but compare a value of unknown type with both.
+  // Rules have no `==` between a double and an integer. Their functions therefore return `dyn`, which can be compared
+  // with both.
   const typed = typedFunctions(arithmetic === 'rules' ? 'dyn' : 'double');
   for (const [signature, run] of typed.filter(isFree)) environment.registerFunction(signature, run);
   environment.registerFunction(...matchesFunction);

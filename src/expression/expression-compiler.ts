@@ -53,8 +53,8 @@ export interface ExpressionScope {
 }
 
 /**
- * Device attributes that are only declared for an expression that would be invalid without them. They therefore reserve
- * no name, and never change the meaning of a valid expression.
+ * Device attributes, such as `labels` and `settings`, that are only declared for an expression that would be invalid
+ * without them. They therefore reserve no name, and never change the meaning of a valid expression.
  */
 export interface OfferedAttributes {
   /** The CEL type of each name. */
@@ -64,13 +64,14 @@ export interface OfferedAttributes {
 }
 
 /**
- * Compiles the expressions of one rule or bridge. The language is CEL, the Common Expression Language. An expression
- * can use `value`, `topic`, `headers`, `source`, `nowMs` and the names that the rule's patterns capture.
+ * Compiles the expressions of one rule or bridge to functions of a message. The language is CEL, the Common Expression
+ * Language. An expression can use `value`, `topic`, `headers`, `source`, `nowMs` and the names that the rule's topic
+ * patterns capture.
  *
- * Each expression is type-checked by cel-js, and then runs in one of two ways:
- * - With a `budget` (tenants), it always runs in cel-js, which charges every step to the budget.
- * - Otherwise a simple expression is also compiled to closures (`compileFast`). cel-js only runs if they give no short
- *   scalar result, and its steps are counted by `meter`, if there is one.
+ * Each expression is type-checked by cel-js, and then runs in one of two ways. Its work is measured in abstract steps.
+ * - With a `budget` (the rules of tenants), it always runs in cel-js, which charges every step to the budget.
+ * - Otherwise a simple expression is also compiled to closures (`compileFast`). cel-js only runs if they return no
+ *   number, boolean or short string, and its steps are counted by `meter`, if there is one.
  */
 export class ExpressionCompiler {
   /**
@@ -163,8 +164,9 @@ export class ExpressionCompiler {
   }
 
   /**
-   * Wraps `whole`, the compiled form of `text`, so that it evaluates to unknown if a field below one of `roots` is
-   * missing from the message. `text` is only parsed at the first message, when it is known to be valid.
+   * Wraps `whole`, the compiled form of `text`, so that it returns `undefined` (unknown) if a field of one of the
+   * variables in `roots` is missing from the message. `unknownIf` selects how readily the result is unknown. `text` is
+   * only parsed at the first message, when it is known to be valid.
    */
   toPartial(text: string, whole: RuleValue<boolean>, roots: readonly string[], unknownIf: UnknownIf): PartialCondition {
     const compile = (part: string): RuleValue<boolean> => {
@@ -178,15 +180,18 @@ export class ExpressionCompiler {
   }
 
   /**
-   * Returns a function that names a field of `value` that `text` needs and that is missing from a message. See
-   * `toMissingFieldFinder`.
+   * Returns a function that names a field of `value` that `text` needs and that is missing from a message. With
+   * `isInAnyBranch`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
    */
   toMissingFieldFinder(text: string, isInAnyBranch: boolean, unknownIf: UnknownIf): RuleValue<string | undefined> {
     let run: RuleValue<string | undefined> | undefined;
     return (message) => (run ??= toMissingFieldFinder(this.parse(text), ['value'], isInAnyBranch, unknownIf))(message);
   }
 
-  /** Returns a test of whether a report has a property that any of these expressions reads from `previous`. */
+  /**
+   * Returns a test of whether a device report has a property that any of these expressions reads from the variable
+   * `previous`.
+   */
   toServesAsPrevious(texts: readonly string[]): RuleValue<boolean> {
     let runs: readonly RuleValue<boolean>[] | undefined;
     return (report) => (runs ??= texts.map((text) => toServesAsPrevious(this.parse(text)))).some((run) => run(report));
@@ -211,6 +216,10 @@ export class ExpressionCompiler {
     return later === undefined ? compile() : later.add(text.length, compile);
   }
 
+  /**
+   * Returns this compiler, or its variant with the device attributes if the expression names one and is invalid without
+   * it.
+   */
   #compilerFor({ text }: SourceText): ExpressionCompiler {
     const attributes = Object.keys(this.#scope.offered?.types ?? {}).filter((name) => !this.#names.includes(name));
     if (!attributes.some((name) => text.includes(name)) || this.#environment.check(repairSpaces(text)).valid) {

@@ -8,8 +8,9 @@ import type { RuleMessage } from './api.js';
 export type FastValue = (message: RuleMessage) => unknown;
 
 /**
- * Compiles the common subset of CEL to closures: field access, comparisons, logic and arithmetic on doubles. Returns
- * `undefined` if the expression uses anything else.
+ * The fast path for the expressions of rules and bridges, which avoids the interpreter of cel-js. It compiles the
+ * common subset of CEL to closures: field access, comparisons, logic and arithmetic on doubles. `nameToValue` returns
+ * the reader of a variable. Returns `undefined` if the expression uses anything else.
  */
 export function compileFast(node: ASTNode, nameToValue: (name: string) => FastValue): FastValue | undefined {
   let isComplete = true;
@@ -93,6 +94,10 @@ function choose(condition: FastValue, whenTrue: FastValue, whenFalse: FastValue)
   };
 }
 
+/**
+ * Compiles `||` if `decisive` is true, and `&&` if it is false. A left operand that equals `decisive` decides the
+ * result.
+ */
 function logic(decisive: boolean, left: FastValue, right: FastValue): FastValue {
   return (message) => {
     const first = left(message);

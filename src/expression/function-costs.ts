@@ -1,3 +1,7 @@
+/**
+ * The worst-case costs of CEL functions, in abstract steps. They are charged to a tenant's budget before each call, so
+ * that the rules of one tenant cannot monopolise the CPU of a node.
+ */
 import { isBytes } from '../base/data.js';
 import { charactersPerStep, errorSteps } from './budget.js';
 import { ownTimeMethods } from './zone-functions.js';

@@ -3,8 +3,9 @@ import { isLongInteger } from '../base/parse-json.js';
 import { numberOperators } from './fast-expression.js';
 
 /**
- * Returns a clone of the environment whose numeric operators also accept integers above 2^53, which messages carry as
- * strings. The clone must not be used for type checks, because it would accept `topic > 5`.
+ * Returns a clone of a CEL environment whose numeric operators also accept integers above 2^53, which messages carry as
+ * strings. An expression that fails on a string operand is retried in the clone. The clone must not be used for type
+ * checks, because it would accept `topic > 5`.
  */
 export function withLongIntegers(environment: Environment): Environment {
   const known = clones.get(environment);

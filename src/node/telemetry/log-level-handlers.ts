@@ -20,8 +20,8 @@ type LevelMethods = Pick<typeof servedContract.methods, 'logLevels' | 'setLogLev
 const { ownLogLevel } = wiresOf(servedContract);
 
 /**
- * The methods behind `scalebus log level`. The called node forwards the request to the others, so that a change makes a
- * single audit entry.
+ * The methods behind `scalebus log level`. The command calls `logLevels` or `setLogLevel` on one node. That node calls
+ * `ownLogLevel` on each selected node, so that a change makes a single audit entry. `name` is the name of this node.
  */
 export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): ServiceHandlers<LevelMethods> {
   const printer = logger instanceof NodeLogger ? logger.printer : undefined;
@@ -47,6 +47,10 @@ export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): Ser
   };
 }
 
+/**
+ * Applies `change` on the node `only`, or on all nodes if `only` is undefined. Without a change, it just reads the
+ * levels.
+ */
 async function callNodes(rpc: RpcApi, only: string | undefined, change: LevelChange | undefined): Promise<NodeLevels> {
   const nodes = nodesOf(rpc, servedContract).filter((node) => only === undefined || node === only);
   if (nodes.length === 0) {

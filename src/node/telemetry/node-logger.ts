@@ -7,11 +7,14 @@ import type { FollowFeed } from '../../host/follow-feed.js';
 import { findDevice, type NodeTracing } from './node-tracing.js';
 
 /**
- * Adds node, trace and device to each log line, rate limits the stack traces of handlers, and publishes the line while
- * somebody follows the log.
+ * The logger of a node, which wraps the built-in logger or that of the application. It adds node, trace and device to
+ * each log line, and rate limits the stack traces of handlers. While the log has a follower, which is a subscriber to
+ * `/logging/…` anywhere in the cluster, it also publishes each line on `/logging/<level>/<node>`.
  */
 export class NodeLogger implements Logger {
+  /** Supplies the trace ids for log lines. `startTelemetry` sets it while tracing is on. */
   tracing: NodeTracing | undefined;
+  /** Publishes the lines. `startTelemetry` sets it while the log has a follower. */
   feed: FollowFeed | undefined;
   readonly error: Logger['error'] = (text, fields) => this.#write('error', text, fields);
   readonly warn: Logger['warn'] = (text, fields) => this.#write('warn', text, fields);

@@ -21,7 +21,9 @@ export interface TracingDeps {
   readonly node: string;
   readonly clock: Clock;
   readonly random: Random;
+  /** Undefined unless the option `telemetry.sdk` is on. */
   readonly sdk: SdkSpans | undefined;
+  /** Publishes spans to followers. Undefined if the option `telemetry.follow` is off. */
   readonly feed: FollowFeed | undefined;
 }
 
@@ -38,7 +40,14 @@ interface OpenSpan extends Parent {
   isOpen: boolean;
 }
 
-/** Creates the spans of one node, for followers and for the trace SDK. */
+/**
+ * Creates the spans of one node, which show how an event passes through the cluster. Spans have two destinations: the
+ * OpenTelemetry SDK of the process, and followers, which are subscribers to `/trace/…`.
+ *
+ * For example, while somebody subscribes to `/trace/orders/**`, an event on `/orders/new` starts a trace. That topic is
+ * the origin of the trace. It travels in a header, so every node publishes its spans of the trace on
+ * `/trace/orders/new`.
+ */
 export class NodeTracing implements Tracing {
   readonly #deps: TracingDeps;
   readonly #storage = new AsyncLocalStorage<OpenSpan>();
@@ -55,6 +64,9 @@ export class NodeTracing implements Tracing {
     return feed?.followers.mayFollow(topic) === true && this.#budget.hasCapacity(this.#deps.clock.now());
   }
 
+  /**
+   * Returns `undefined` if the work is not traced. An empty `traceTopicHeader` marks an event that must not be traced.
+   */
   start(work: TracedWork): TraceSpan | undefined {
     const { kind, topic, headers } = work;
     if (headers?.[traceTopicHeader] === '' || isTelemetryTopic(topic)) return undefined;
@@ -101,6 +113,7 @@ export class NodeTracing implements Tracing {
     return sent === undefined || sent.traceId === running?.traceId ? running : sent;
   }
 
+  /** Returns the origin for a new trace, or `undefined` if nobody follows the topic or the rate limit is reached. */
   #beginFollowing(given: string): string | undefined {
     const topic = given.startsWith('/') ? given : `/${given}`;
     return this.#deps.feed?.followers.matches(`/trace${topic}`) === true && this.#budget.take(this.#deps.clock.now())

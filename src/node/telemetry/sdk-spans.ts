@@ -14,6 +14,7 @@ export interface SdkSpan extends SpanIds {
   readonly parentId: string | undefined;
   /** Trace context and baggage. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Runs `work` with this span as the active one. */
   enter<T>(work: () => T): T;
   end(attributes: SpanAttributes, failure: string | undefined): void;
 }
@@ -33,7 +34,10 @@ export class SdkSpans {
     return this.#api.trace.getSpanContext(this.#active());
   }
 
-  /** Returns `undefined` if no SDK is registered. */
+  /**
+   * Starts a span, or returns `undefined` if no SDK is registered. With `inherits`, the parent is the active span,
+   * unless the headers of `work` belong to another trace. Otherwise the parent comes from those headers.
+   */
   start(work: TracedWork, inherits: boolean): SdkSpan | undefined {
     const { context, propagation, trace, ROOT_CONTEXT, SpanKind, SpanStatusCode } = this.#api;
     const { PRODUCER, CONSUMER, CLIENT, SERVER, INTERNAL } = SpanKind;

@@ -13,7 +13,11 @@ import type { telemetryFields } from './telemetry-options.js';
 const spansPerSecondMax = 2000;
 const linesPerSecondMax = 200;
 
-/** Switches spans and the publishing of log lines on and off as followers come and go. The returned function ends both. */
+/**
+ * Switches the tracing of a node and the publishing of its log lines on and off as followers come and go. A follower is
+ * a subscription to `/trace/…` or `/logging/…` anywhere in the cluster. With the option `sdk`, tracing is always on.
+ * The returned function switches both off.
+ */
 export function startTelemetry(
   bus: ClusterBus,
   {
