@@ -1,3 +1,8 @@
+/**
+ * Limits the CEL expressions of tenants, so that one customer's rules cannot block a shared node. `ExpressionCompiler`
+ * calls `findUnmetered` to reject what cannot be limited, and `meterExpression` to charge each evaluation to the
+ * tenant's `Budget`, which counts work in abstract steps and throws when they run out.
+ */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { assert, must } from '../base/assert.js';
 import { errorText } from '../base/errors.js';

@@ -1,6 +1,7 @@
 /**
- * Three-valued conditions. A condition is *unknown* for a message in which a field that it reads is missing, which is
- * normal because a device may report any subset of its properties. `&&`, `||` and `!` treat unknown as SQL does.
+ * Three-valued CEL conditions, for the filters and alarms of rules. A condition is *unknown* for a message in which a
+ * field that it reads is missing, which is normal because a device may report any subset of its properties. `&&`, `||`
+ * and `!` treat unknown as SQL does.
  *
  * The fields that a condition reads are taken from its AST. If a message has all of them, the normal compiled condition
  * runs. Otherwise the condition is split at its logical operators, and each operand is evaluated separately.
@@ -21,7 +22,7 @@ export type PartialCondition = RuleValue<boolean | undefined>;
  * Selects when a condition is unknown. Each level includes the previous one.
  * - `failing`: only if CEL cannot evaluate it without the field.
  * - `missing`: also if it reads a field that is `null`.
- * - `guarded`: also for `has(x) && x > 80` without `x`. See `findGuarded`.
+ * - `guarded`: also for `has(x) && x > 80` without `x`, where the presence test only protects the comparison.
  */
 export type UnknownIf = 'failing' | 'missing' | 'guarded';
 
@@ -32,7 +33,9 @@ export interface ParsedCondition {
   /** The variables whose fields may be missing. */
   readonly roots: readonly string[];
   readonly unknownIf: UnknownIf;
+  /** The normal, two-valued compiled form of `text`. */
   readonly whole: RuleValue<boolean>;
+  /** Compiles one operand of the condition from its source text. */
   compile(text: string): RuleValue<boolean>;
 }
 
@@ -122,8 +125,8 @@ export function toMissingFieldFinder(
 }
 
 /**
- * Returns a test of whether a report has a property that the expression reads from `previous`. If the expression only
- * tests for the presence of properties, every report passes.
+ * Returns a test of whether a device report has a property that the expression reads from `previous`, the variable that
+ * has an earlier report. If the expression only tests for the presence of properties, every report passes.
  */
 export function toServesAsPrevious(ast: ASTNode): RuleValue<boolean> {
   const paths = findPaths(ast, ['previous'], true).filter(({ names }) => names[1] === 'properties');
@@ -291,6 +294,10 @@ function findComparedWithNull({ op, args }: ASTNode): Path | undefined {
   return isNull(args[0]) ? findField(args[1]) : isNull(args[1]) ? findField(args[0]) : undefined;
 }
 
+/**
+ * Lists the fields that an expression reads from the variables in `roots`, or from any variable if `roots` is
+ * undefined. With `isInAnyBranch`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
+ */
 function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyBranch: boolean): readonly Path[] {
   const paths: Path[] = [];
   // A bare variable or `valueAt` may evaluate to `null`, so it only counts as missing where an operator rejects `null`.

@@ -1,3 +1,8 @@
+/**
+ * Parses the CEL expressions of rules, bridges and device profiles with cel-js, and adapts its behaviour. Calls of
+ * `matches`, `timestamp` and the time zone methods are redirected to our own implementations. An evaluation that fails
+ * on a string operand is retried, in case the string is an integer above 2^53.
+ */
 import type { ASTNode, Environment, ParseResult } from '@marcbachmann/cel-js';
 import { errorText } from '../base/errors.js';
 import { ownTimestamp } from './built-in-functions.js';

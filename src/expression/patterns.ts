@@ -1,3 +1,7 @@
+/**
+ * Compiles the regular expressions of the CEL method `matches()`. They run in RE2 wherever possible, because
+ * backtracking in JavaScript's engine can block the node.
+ */
 import { RE2JS } from 're2js';
 import { BoundedMap } from '../base/collections/bounded-map.js';
 import { errorText } from '../base/errors.js';

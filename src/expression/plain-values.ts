@@ -1,3 +1,4 @@
+/** Converts between the plain data of messages and the values of cel-js, the library that evaluates CEL expressions. */
 import { Optional } from '@marcbachmann/cel-js';
 import { isDate, isMap, isPlainObject, isSet } from '../base/data.js';
 import { ClusterError } from '../base/errors.js';

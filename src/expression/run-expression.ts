@@ -1,4 +1,8 @@
-/** Runs a parsed expression for a message: builds its variables, converts its result, and formats its errors. */
+/**
+ * Runs a parsed CEL expression for a message: builds its variables, converts its result, and formats its errors.
+ * `ExpressionCompiler` chooses among the exported functions. Work is measured in abstract steps. A sliced evaluation is
+ * a generator that pauses regularly, so that long work does not block the event loop.
+ */
 import { ClusterError } from '../base/errors.js';
 import type { Sliced } from '../base/time/slices.js';
 import { hasFields } from '../base/value-paths.js';
@@ -13,8 +17,9 @@ import { type StepCounter, WorkMeter } from './work-meter.js';
 type Run = (context: Record<string, unknown>) => unknown;
 
 /**
- * Runs an expression in cel-js. After an error, it retries once if the message has values that cel-js cannot read (see
- * `toReadable`). The search for them visits all values, so `payForSearch` is called first.
+ * Runs an expression in cel-js. After an error, it retries once with converted values if the message has some that
+ * cel-js cannot read, such as objects from another realm. The search for them visits all values, so `payForSearch` is
+ * called first to charge for that work.
  */
 export function runInLibrary(
   text: string,
@@ -39,7 +44,11 @@ export function runInLibrary(
   };
 }
 
-/** Like `runInLibrary`, for a rule of the cluster operator. `run` MUST charge its steps to `meter`. */
+/**
+ * Like `runInLibrary`, for a rule that belongs to no tenant. `run` MUST charge its steps to `meter`. If they run out,
+ * the meter is given a way to finish the evaluation in slices. The caller may then repeat its work, and gets the
+ * finished result from `meter.known`.
+ */
 export function runCounted(expression: SlicedExpression, run: Run, clock: WallClock, meter: WorkMeter): RuleValue {
   const { text } = expression;
   const evaluate = runInLibrary(
@@ -74,6 +83,9 @@ export function runWithPauses(
   return runInSlices(sliced, new SlicedEvaluation(sliced, Infinity), message, clock);
 }
 
+/**
+ * Evaluates in slices, and runs `prepare` on the value. The resulting function returns the value or throws the error.
+ */
 function* finishInSlices(
   expression: SlicedExpression,
   message: RuleMessage,

@@ -26,7 +26,10 @@ export interface SlicedExpression {
   readonly environment: Environment;
   readonly functions: RuleFunctions;
   readonly text: string;
-  /** The size of a slice and the limit for all slices together are derived from `meter.stepsMax`. */
+  /**
+   * `stepsMax` is the work that is allowed without a pause. The size of a slice and the limit for all slices together
+   * are derived from it. Exceeding a limit fails the evaluation only if `isHard` is true.
+   */
   readonly meter: Pick<WorkMeter, 'stepsMax' | 'isHard' | 'warn'>;
 }
 
@@ -72,11 +75,13 @@ class Failure {
 type SavedNode = { readonly outcome: unknown } | { readonly startBytes: number };
 
 /**
- * One evaluation of an expression that can pause, so that long work does not block the event loop.
+ * One evaluation of a CEL expression that can pause, so that long work of a rule or bridge, such as a loop over a large
+ * list, does not block the event loop. Work is measured in abstract steps, and a slice is the work between two pauses.
+ * "Node" always means a node of the AST here.
  *
- * cel-js cannot pause, so a slice ends by throwing `halt`, and the next slice starts again at the root. On the way down
- * to the node where it paused, finished operands return their saved outcomes, and loops continue at their current item.
- * No work is therefore done twice.
+ * cel-js cannot pause, so a slice ends by throwing the sentinel error `halt`, and the next slice starts again at the
+ * root. On the way down to the node where it paused, finished operands return their saved outcomes, and loops continue
+ * at their current item. No work is therefore done twice.
  *
  * `halt` is also thrown when a limit on steps or memory is exceeded. `#refusal` is then set, and no further slice runs.
  */

@@ -1,6 +1,8 @@
 /**
- * Step costs for the expressions of the cluster operator. They model the typical running time, while the costs for
- * tenants in `function-costs.ts` model the worst case.
+ * Estimates the work of CEL operators and functions in abstract steps, so that a long evaluation can be interrupted
+ * before it blocks the event loop. These costs apply to the rules of the cluster operator, which are the rules that
+ * belong to no tenant. They model the typical running time, while the costs for tenants in `function-costs.ts` model
+ * the worst case.
  */
 import { Optional } from '@marcbachmann/cel-js';
 import { must } from '../base/assert.js';

@@ -1,7 +1,7 @@
 import { ClusterError } from '../base/errors.js';
 import type { Sliced } from '../base/time/slices.js';
 
-/** Counts the steps of an expression of the cluster operator. The costs are in `work-costs.ts`. */
+/** Counts the work of a CEL expression in abstract steps, whose costs are in `work-costs.ts`. */
 export interface StepCounter {
   /**
    * Costs above this number of steps need not be computed exactly. It is always finite, because shared parts of a value
@@ -35,13 +35,17 @@ export const warnedSteps = 2_000_000;
 export const halt = new ClusterError('too-large', 'the expression goes on in slices');
 
 /**
- * Counts the work of the expressions of one rule of the cluster operator. `#span` is the current mode:
+ * Keeps the expressions of one rule from blocking the event loop, by counting their steps. It is for the rules of the
+ * cluster operator, which belong to no tenant. An evaluation that is too long can be finished in slices, that is, with
+ * pauses for other work.
+ *
+ * A span is the work to which one limit applies, and `#span` is its kind:
  * - `one` (the default): each evaluation may use `stepsMax`.
  * - `shared`, from `open` to `close`: all evaluations share `stepsMax`.
  * - `repeatable`, from `openRepeatable` to `close`: all evaluations share the given steps. When those run out, the
- *   evaluation throws `halt`, and the caller can finish it in slices and repeat its work.
+ *   evaluation throws `halt`, and the rule scheduler can finish it in slices and repeat its work.
  *
- * The code between `open` and `close` is synchronous, so all runners of the rule can use one meter.
+ * The code between `open` and `close` is synchronous, so everything that runs the rule can use one meter.
  */
 export class WorkMeter implements StepCounter {
   /** Maximum number of steps without a pause. */

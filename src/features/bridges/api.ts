@@ -1,3 +1,8 @@
+/**
+ * The public API of bridges. A bridge stores the events that its forwards select in a queue on disk, and sends them
+ * from there to an external server. It has one or more parts, each with its own queue and connection. A message that it
+ * gives up on becomes a dead letter, which is kept in a separate stream.
+ */
 import type { BridgeEnd } from './api/bridge.js';
 import type { BridgeCounters, BridgeServerInfo } from './api/bridge-results.js';
 
@@ -42,7 +47,10 @@ export interface BridgeSendOptions {
   readonly key?: string;
   /** String headers that are sent with the value. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** @internal See `SentMessage.isKept`. */
+  /**
+   * @internal Marks the output of a rule that is retried with the same id until the queue has stored it, regardless of
+   * `ack`.
+   */
   readonly isKept?: true;
 }
 

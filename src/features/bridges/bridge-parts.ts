@@ -1,3 +1,8 @@
+/**
+ * The dependencies of a bridge, which carries events to an external system and back. A bridge has one or more parts. A
+ * part is a queue, which is stored as a stream, and a connection to the server. The node that is the leader of that
+ * stream sends its records. `BridgeParts` is not a list of such parts, but the context that they share on one node.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { LimitedLog } from '../../base/limited-log.js';
 import type { Unlisten } from '../../base/listeners.js';
@@ -89,7 +94,10 @@ export interface QueueResponses {
   readonly errors: readonly unknown[];
 }
 
-/** Queries the MQTT bridges on all nodes. A `place` identifies a bridge's first server by its hosts and user. */
+/**
+ * Queries the MQTT bridges on all nodes, so that a bridge can find the retained messages that other bridges still have
+ * to send to the same server. A `place` identifies a bridge's first server by its hosts and user.
+ */
 export interface OtherBridges {
   /** Lists the bridges that may send to `place`: those known to do so, and those whose file this node does not have. */
   names(place: string): readonly string[];
@@ -112,7 +120,10 @@ export interface BridgeDeps {
    * not run the bridge hands the queue to a node that does.
    */
   readonly preferAsLeader: (queue: string) => () => void;
-  /** Defined only if replication is on. */
+  /**
+   * Delivers device reports to their sinks, which are the streams, rules and bridges for which the acknowledgement of a
+   * report waits. Defined only if replication is on.
+   */
   readonly sinks?: Sinks | undefined;
   /**
    * Registers the bridge as a sink. Defined even without replication on this node, because other nodes may have it on.
@@ -121,6 +132,7 @@ export interface BridgeDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** Records the warnings that `scalebus status` shows. */
   readonly concerns: NodeHealth;
   /** If true, the bridge connects to no server, as if it were paused. */
   readonly isIsolated?: boolean;
@@ -131,6 +143,7 @@ export interface BridgeDeps {
   readonly others: OtherBridges;
   readonly newId: () => string;
   readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;
+  /** Reports the outcomes of messages to the node on which their senders wait for delivery (`ack: delivered`). */
   readonly sendReceipts: (node: string, bridge: string, receipts: readonly Receipt[]) => Promise<void>;
   /** Queries all parts of a bridge for the reason why it cannot write. */
   readonly fetchWriteError: (bridge: string) => Promise<string | undefined>;
