@@ -50,7 +50,8 @@ const peersContract = defineService('scalebus.bridge-peers', {
     queues: call<string, readonly QueueState[] | undefined>({ idempotent: true }),
     retained: call<RetainedQuery, FoundRetained | undefined>({ idempotent: true }),
     // `flush` and `awaitSent` are only for the bridges of features, which an earlier release does not run. Their input
-    // is the timeout.
+    // is the timeout. `flush` returns true once the accepted events are in their queues, and `awaitSent` returns the
+    // `untilMs` of each part.
     flush: call<number, boolean>({ idempotent: true }),
     awaitSent: call<number, readonly number[]>({ idempotent: true }),
     // Like `awaitSent`, but does not wait for keys that the connector has put on hold. An earlier release has only
@@ -85,7 +86,14 @@ async function readLocalRetained(
   return runner.readRetained(filters, cancel);
 }
 
-/** Serves the bridges of this node to other nodes, and queries and controls the bridges of all nodes. */
+/**
+ * Lets any node query and control a bridge, wherever it runs. A bridge has one or more parts, each a queue with its
+ * connection, and they may run on different nodes. This class registers an RPC service for each local bridge, and calls
+ * those services on all nodes to combine their results.
+ *
+ * A `place` identifies the first server of a bridge by its hosts and user. The bridges of features are internal ones,
+ * such as the one with which the history writes to a database.
+ */
 export class BridgePeers implements OtherBridges {
   readonly #rpc: HostNode['rpc'];
   readonly #client;
@@ -197,7 +205,8 @@ export class BridgePeers implements OtherBridges {
 
   /**
    * Waits until all messages that the nodes have accepted for a single-part bridge are finished, except those of keys
-   * that the connector has put on hold.
+   * that the connector has put on hold. In the result, all messages from before the wall time `untilMs` are finished.
+   * It is `Infinity` if all are, and 0 if that is unknown.
    */
   async awaitSent(name: string, waitMs: number): Promise<SentState> {
     const nodes = this.#nodesOf(name);
@@ -221,6 +230,7 @@ export class BridgePeers implements OtherBridges {
     };
   }
 
+  /** Runs a command on all parts of a bridge. Resolves with the number of replayed or skipped messages. */
   async command(name: string, command: Command | 'skip'): Promise<number> {
     const { parts, state } = await this.info(name);
     const nodes = [...new Set(parts.map(({ node }) => node))];

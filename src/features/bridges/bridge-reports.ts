@@ -1,7 +1,10 @@
 import { initialProgress } from './machine/progress.js';
 import type { BridgeInfo, BridgePartInfo, BridgeState } from './api.js';
 
-/** A bridge as one node sees it. */
+/**
+ * The status of a bridge as one node sees it. A bridge consists of parts, each a queue with its connection, and `parts`
+ * has only those that run on this node.
+ */
 export interface NodeReport extends Omit<BridgeInfo, 'state' | 'ready' | 'trouble' | 'counters'> {
   /** The configured number of parts. */
   readonly count: number;
@@ -22,7 +25,9 @@ export function isReady({ state, trouble }: BridgePartInfo): boolean {
   return (state === 'connected' || state === 'backup') && trouble === undefined;
 }
 
-/** Adds up the reports of all nodes. */
+/**
+ * Adds up the reports of all nodes to the status of the whole bridge. The state is `away` if a part is in no report.
+ */
 export function joinReports(name: string, reports: readonly NodeReport[]): BridgeInfo {
   const [first = { ...createNodeCounters(), type: 'unknown', count: 1 }, ...others] = reports;
   const parts = reports.flatMap((report) => report.parts).toSorted((left, right) => left.part - right.part);

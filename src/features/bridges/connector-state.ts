@@ -1,12 +1,17 @@
+/**
+ * Lets the connector of an internal bridge store its own state with the bridge's queue. A connector is the code that
+ * speaks to the external system. That of the history, which writes to a database, may confirm a message to the bridge
+ * before all work for it is done, and must not forget that work in a crash.
+ */
 import type { StreamDefinition } from '../../state/streams/api.js';
 import type { BridgeDropReason } from './api/bridge-results.js';
 
-/** The part of a bridge that stores an `ConnectorState`, as the connector sees it. */
+/** The part of a bridge (one queue with its connection) that stores a `ConnectorState`, as the connector sees it. */
 export interface ConnectorStateOwner {
   readonly queue: StreamDefinition;
   /**
-   * True if a merge of the queue can lose the state. The connector then MUST NOT confirm a message whose work is
-   * unfinished.
+   * True if the queue can have two leaders during a network partition, so that their merge can lose the state. The
+   * connector then MUST NOT confirm a message whose work is unfinished.
    */
   readonly canMerge: boolean;
   /** Resolves when every replica of the queue has the current state. */
@@ -30,7 +35,7 @@ export interface ConnectorStateOwner {
  * effect on the state was lost.
  */
 export interface ConnectorState {
-  /** The keys whose work is unfinished. */
+  /** The message keys whose work is unfinished. */
   readonly keys: readonly string[];
   /**
    * Replaces the state with a result of `toStored` when this node starts to run the part. `isOutdated` is true if an

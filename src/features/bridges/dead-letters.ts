@@ -10,7 +10,11 @@ import { QueueWriter } from './queue-writer.js';
 const reasonHeader = 'dead-letter-reason';
 const truncatedHeadersBytesMax = 32 * 1024;
 
-/** The dead-letter stream of one part of a bridge. The stream is created when the first letter is added. */
+/**
+ * Stores the dead letters of one queue of a bridge. A dead letter is a message that the bridge has given up sending or
+ * publishing. It is kept with the reason in the stream `<queue>.dead`, from which `scalebus bridge replay` retries it.
+ * The stream is created when the first letter is added.
+ */
 export class DeadLetters {
   readonly name: string;
   readonly #parts: BridgeParts;
@@ -60,7 +64,9 @@ export class DeadLetters {
   }
 
   /**
-   * Reads the letters from a position up to the current end, in groups, with their original ids and headers restored.
+   * Reads the letters from a position up to the current end, in groups, with their original ids and headers restored. A
+   * position, such as `next` of each group, is the id of the stream and a sequence. If the id differs from that of the
+   * current stream, reading begins at the start.
    */
   async *read([known, position]: Progress['replay']): AsyncGenerator<{
     readonly letters: readonly StreamEvent[];
@@ -89,8 +95,8 @@ export class DeadLetters {
 }
 
 /**
- * Drops headers to make space for the reason. The bridge's route and loop marks always stay, because a replay needs
- * them.
+ * Drops headers to make space for the reason. The headers that identify the message's forward and the bridges that it
+ * has passed always stay, because a replay needs them.
  */
 function truncateHeaders(headers: StreamEvent['headers']): StreamEvent['headers'] {
   let space = truncatedHeadersBytesMax;

@@ -8,7 +8,11 @@ const errorQueryTimeoutMs = 500;
 /** How long the fetched error is cached. Many messages time out together, and share one query. */
 const errorCacheMs = 1000;
 
-/** Tracks the messages of this node whose senders are waiting for delivery (`ack: delivered`). */
+/**
+ * Tracks the messages of this node whose senders are waiting until the external server has them (`ack: delivered` of a
+ * bridge). The leader of the bridge's queue, which may be another node, sends each message and then returns a receipt:
+ * the message id and, if it became a dead letter, the reason.
+ */
 export class Deliveries {
   readonly #parts: BridgeParts;
   readonly #awaited = new Map<string, Pending>();
@@ -19,8 +23,8 @@ export class Deliveries {
   }
 
   /**
-   * Resolves when the receipt of a message arrives. Rejects after `timeoutMs`, and includes the server's error if the
-   * bridge cannot write.
+   * Resolves when the receipt of a message arrives. `stored` is the append to the queue, and its failure ends the wait.
+   * Rejects after `timeoutMs`, and includes the server's error if the bridge cannot write.
    */
   async wait(id: string, stored: Promise<unknown> | undefined, timeoutMs: number): Promise<void> {
     const { clock, name } = this.#parts;

@@ -8,7 +8,10 @@ import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/ma
 
 /**
  * Detects echoes: events that another bridge has received, and that this bridge would only send back to where they came
- * from.
+ * from. `Intake` drops them, so that bridges in opposite directions do not pass a message around in a loop. Two headers
+ * reveal an echo:
+ * - The back mark is a hash of the server and the topic from which the event was received.
+ * - The hops are one loop mark for each bridge that has forwarded the event: a hash of its id and the remote topic.
  */
 export class Echoes {
   readonly #parts: BridgeParts;
@@ -23,6 +26,7 @@ export class Echoes {
     void this.#fetchOrigin();
   }
 
+  /** True if sending the event through the forward in `match` would be an echo. `file.place` identifies the server. */
   has(file: BridgeFile, event: BusEvent, match: Match): boolean {
     const back = event.headers[backHeader];
     const hops = readHops(event.headers);

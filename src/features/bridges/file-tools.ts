@@ -11,8 +11,9 @@ import type { SourceText, ReportError, RuleFunctions } from '../../expression/ap
 import { TemplateCompiler } from '../../expression/template-compiler.js';
 
 /**
- * Creates the expression compilers and the secret source for one bridge file. `isApplied` is true for a resource, and
- * false for a bridge that the program starts.
+ * Creates what is needed to read the fields of one bridge definition: compilers for its expressions and templates, and
+ * a source for its secrets. `isApplied` is true for a resource in the registry, which may only read certain secrets,
+ * and false for a bridge that the program starts.
  */
 export function createFileTools(
   clock: Clock,

@@ -40,10 +40,14 @@ interface Address extends Pick<BridgeMessage, 'topic' | 'key' | 'headers'> {
 
 /** A forward that matches a topic. */
 export interface Match {
+  /** The index of the forward in the bridge file. */
   readonly route: number;
   readonly forward: Forward;
   readonly captures: StringMap;
-  /** The traits of all forwards that match the topic. See `RouteMark.among`. */
+  /**
+   * The traits (fingerprints) of all forwards that match the topic, separated by commas. For a sent message that
+   * matches no pattern, it is the index of its forward, a colon, and the traits of all forwards.
+   */
   readonly among: string;
   /** Caches the address of the last message, because most messages of a topic have the same address. */
   address?: Address;
@@ -59,13 +63,15 @@ export interface Outgoing extends WindowItem {
 const topicsMax = 100_000;
 
 /**
- * Finds the forwards that match a topic, and maps queued records to outgoing messages.
+ * Finds the forwards that match a topic, and maps queued records to outgoing messages. A forward is an item of a bridge
+ * file that selects events, and defines their remote topic, key and value. `Intake` matches events before it queues
+ * them, and `Sender` maps them when it reads the queue.
  *
- * The bridge file can change while records wait in the queue. Each record therefore carries a `RouteMark`, with the
- * index of its forward and the traits of the forwards that matched when it was queued. If the same forwards still
- * match, the index is used directly. Otherwise `followRoute` finds the forward's successor, and the mapping fails if
- * there is none. Records from earlier releases have no traits, which are then taken from `past`, the stored history of
- * the forwards.
+ * The bridge file can change while records wait in the queue. A forward is recognised across such edits by its traits,
+ * a fingerprint of its fields. Each record carries a `RouteMark` in a header, with the traits of the forwards that
+ * matched when it was queued, and the index of its own forward among them. If the same forwards still match, the index
+ * is used directly. Otherwise `followRoute` finds the forward's successor, and the mapping fails if there is none.
+ * Records from earlier releases have no traits, which are then taken from `past`, the stored history of the forwards.
  */
 export class Forwards {
   readonly #forwards: readonly Forward[];
@@ -105,8 +111,9 @@ export class Forwards {
   }
 
   /**
-   * Maps a record to a message. Throws if the mapping fails, if the record's forward is gone, or if the record does not
-   * meet its condition. For a large value, returns a sliced task that builds the message and can throw too.
+   * Maps a record to a message. `origin` is the id of this bridge in the headers that detect loops. Throws if the
+   * mapping fails, if the record's forward is gone, or if the record does not meet its condition. For a large value,
+   * returns a generator that builds the message with pauses, and can throw too.
    */
   toMessage(record: StreamEvent, origin: string): BridgeMessage | Sliced<BridgeMessage> {
     const mark = readRouteMark(record.headers);
@@ -136,6 +143,10 @@ export class Forwards {
     return past === undefined ? (this.match(topic, isSent)[0]?.among ?? '') : findAmong(past, topic, isSent);
   }
 
+  /**
+   * Finds the current version of a record's forward. `isWhereNew` is true if its condition has changed since the record
+   * was queued.
+   */
   #follow({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; isWhereNew: boolean } {
     const among = mark.among ?? this.#amongOf(topic, sequence, mark);
     const current = this.match(topic, mark.kind === 'sent')[mark.index];

@@ -15,8 +15,9 @@ import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
 import { QueueWriter } from './queue-writer.js';
 
 /**
- * How an event reached the bridge. `sent` is set for a call of `send`. `keptId` is set for a report that is waiting for
- * its acknowledgement. The output of a rule for such a report has both, and an ordinary bus event has neither.
+ * How an event reached the bridge. `sent` is set for a call of `send`. `keptId` is an id that stays the same across
+ * retries, and is set for a device report that is waiting for its acknowledgement. A durable rule output has both, and
+ * an ordinary bus event has neither.
  */
 interface Arrival {
   readonly sent?: BridgeSendOptions;
@@ -34,8 +35,9 @@ const durableWaitMaxMs = 30_000;
  * not depend on the node that sends to the server.
  *
  * Events arrive in three ways: from a bus subscription, from `send`, and as device reports for which the bridge is a
- * sink. Each matching forward gets its own record, unless its condition or loop detection filters the event out. The
- * key selects the part.
+ * sink, which means that the device is only acknowledged once the bridge has the report. Each matching forward (an item
+ * of the bridge file that selects events) gets its own record, unless its condition or loop detection filters the event
+ * out. The message key selects one of the bridge's queues, called a part.
  *
  * The field `ack` decides when the caller is acknowledged, except that a report is always acknowledged once it is
  * stored. Reports and durable rule outputs may be retried, so their record ids are derived from `keptId`, which lets
@@ -49,6 +51,7 @@ export class Intake {
   #file: BridgeFile;
   #forwards = new Forwards([]);
   #subscription: BusSubscription | undefined;
+  /** This node's registration of the bridge as a sink. */
   #claim: Claim | undefined;
 
   constructor(file: BridgeFile, parts: BridgeParts) {
@@ -80,8 +83,8 @@ export class Intake {
     });
     const take = (event: SinkEvent): Promise<unknown> | undefined =>
       this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
-    // A bridge with connector state is a history. It serves queries and removals by the position of its queue, and
-    // would not see events in a backlog ahead of the queue.
+    // A bridge with connector state is a history. It serves queries and removals by the position of its queue, so it
+    // would not see events in a backlog, the separate stream in which reports wait while a sink is stuck.
     const takesBacklog = file.endState === undefined || undefined;
     this.#claim = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
@@ -100,7 +103,10 @@ export class Intake {
     this.#claim?.handOver();
   }
 
-  /** Queues a message that was sent to the bridge directly. For `isDurable`, see `SentMessage.isDurable`. */
+  /**
+   * Queues a message that was sent to the bridge directly. `isDurable` marks the output of a rule that is retried with
+   * the same id until the queue has stored it, regardless of `ack`.
+   */
   async send(topic: string, value: unknown, options: BridgeSendOptions, isDurable: boolean): Promise<void> {
     const { self, clock, name } = this.#parts;
     if (this.#file.forwards.length === 0) {
@@ -150,6 +156,7 @@ export class Intake {
     this.#deliveries.abandon();
   }
 
+  /** Takes an event, unless this bridge has itself received it from the server and published it on this topic. */
   #onEvent(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
     const from = event.headers[fromHeader];
     if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#take(event, arrival);

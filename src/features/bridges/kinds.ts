@@ -15,7 +15,10 @@ import { readDocument as readFields } from '../../config/read.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { findMissingCapability } from '../../host/capabilities.js';
 
-/** Creates the resource kind `bridge`. Deleting a document does not delete its queue. */
+/**
+ * Creates the resource kind `bridge`, which defines how a node checks, tests, starts and stops a bridge whose document
+ * was applied to the registry. Deleting a document does not delete its queue.
+ */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
   const load = (): ReturnType<typeof loadBridges> => loadBridges(host);
   const read = async (document: ResourceDocument): Promise<BridgeFile> => {

@@ -37,7 +37,11 @@ interface NodeBridgesDeps {
   readonly connectors: ReadonlyMap<string, BridgeEnd>;
 }
 
-/** The bridges that run on one node. */
+/**
+ * Starts, updates and stops the bridges that run on one node, whether they come from resources, from the program or
+ * from another feature. A bridge carries events to an external system and back, and its "file" is its parsed
+ * definition. This class also serves the `bridge` commands for the whole cluster, through `peers`.
+ */
 export class NodeBridges {
   readonly peers: BridgePeers;
   readonly #deps: NodeBridgesDeps;
@@ -70,7 +74,10 @@ export class NodeBridges {
     await Promise.all([...this.#running.keys(), ...this.#stopping.keys()].map((name) => this.stop(name)));
   }
 
-  /** Parses and validates a bridge file, without applying it. */
+  /**
+   * Parses and validates a bridge file, without applying it. `isApplied` is true for a resource, which may only read
+   * certain secrets.
+   */
   async read(source: BridgeSource, isApplied: boolean): Promise<BridgeFile> {
     const { node, functions } = this.#deps;
     const connectors = new Map<string, ConnectorEntry>(Object.entries(builtInConnectors));
@@ -105,7 +112,8 @@ export class NodeBridges {
   }
 
   /**
-   * Stops a bridge that will not run here again. Reports no longer wait for it, unless it has `moved` to other nodes.
+   * Stops a bridge that will not run here again: the program has `ended` it, or its resource was `deleted` or has
+   * `moved` to other nodes. The acknowledgements of device reports no longer wait for it, unless it has moved.
    */
   async remove(name: string, reason: 'ended' | 'moved' | 'deleted'): Promise<void> {
     const intake = this.#running.get(name)?.bridge.intake;
@@ -167,6 +175,10 @@ export class NodeBridges {
 /** Time allowed for listeners to start. They begin when all components of the node's startup are ready. */
 const listenerStartupMs = 2000;
 
+/**
+ * Returns a test of whether the node has fully started, so that its rules and listeners would not miss a received
+ * message.
+ */
 function watchStartup(node: HostNode): () => boolean {
   const { clock } = node.parts;
   let changedMs = -Infinity;
