@@ -31,8 +31,8 @@ export interface SentState {
 /** Delay before changed progress is saved. After a crash, messages delivered in this time are sent again. */
 const saveDelayMs = 100;
 /**
- * Number of open spans that add 1 ms to the save delay, up to `checkIntervalMs`. The progress grows large when some keys are
- * blocked while others are delivered.
+ * Number of open spans (ranges of unfinished records) that add 1 ms to the save delay, up to `checkIntervalMs`. The
+ * progress grows large when some keys are blocked while others are delivered.
  */
 const spansPerMs = 20;
 /** Interval of the periodic check, which also renews the lease. */
@@ -52,18 +52,20 @@ const errorGraceMs = 10_000;
 const topicCharsMax = 256 * 1024;
 
 /**
- * Runs one part of a bridge on the leader of its queue. `RunningBridge` creates a new runner whenever the leader or the
- * bridge file changes.
+ * Runs one part of a bridge, which is one queue of outgoing messages with its connection to the external server. The
+ * queue is a stream, and the runner exists only on its leader. `RunningBridge` creates a new runner whenever the leader
+ * or the bridge file changes.
  *
- * The runner owns the part's `Sender`, `Receiver` and `ServerLinks`, saves the send progress with the queue, and
- * decides whether the part may be connected. It is connected only while this node is the leader, holds the lease, and
- * is neither paused nor stopped.
+ * The runner owns the part's `Sender`, `Receiver` and `ServerLinks`, and saves with the queue its progress, which
+ * records the messages that are finished (delivered or dropped). It also decides whether the part may be connected:
+ * only while this node is the leader, holds the lease, and is neither paused nor stopped.
  *
  * Invariants:
  * - Records are trimmed only after the progress that covers them is saved, unless the disk is full. A crash can
  *   therefore repeat messages, but does not lose them.
- * - With a strict queue, each successful save renews a lease, and a new leader waits until its predecessor's lease has
- *   expired. Two nodes therefore do not start batches at the same time. Other queues need no lease.
+ * - With a strict queue (`when_split: one`), only one side of a network partition can save. Each successful save renews
+ *   a lease, and a new leader waits until its predecessor's lease has expired. Two nodes therefore do not start batches
+ *   at the same time. Other queues need no lease.
  * - New links are only opened after the previous ones have closed.
  */
 export class PartRunner {
@@ -226,6 +228,7 @@ export class PartRunner {
     await this.#save();
   }
 
+  /** Retries the dead letters that have not been replayed yet, and resolves with their number. */
   async replay(): Promise<number> {
     if (this.#isReplaying) {
       throw new ClusterError('conflict', `bridge ${this.file.name} replays its dead letters already`);

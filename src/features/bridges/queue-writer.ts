@@ -13,8 +13,10 @@ const waitingBytesMax = 128 * 1024 * 1024;
 const refusalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['disk-full', 'disk-failed', 'invalid-options']);
 
 /**
- * Adds the limits and counters of a bridge to an `AppendQueue`. It retries until it is stopped, because most events
- * have no publisher that would send them again.
+ * Appends records to one stream of a bridge, which is a queue of outgoing messages or its dead letters. The stream's
+ * leader may be another node, so records wait in memory until they are stored. This class adds the limits and counters
+ * of a bridge to an `AppendQueue`, which does the batching. It retries until it is stopped, because most events have no
+ * publisher that would send them again.
  */
 export class QueueWriter {
   readonly #stream: string;
@@ -63,6 +65,7 @@ export class QueueWriter {
     await Promise.allSettled([this.#newest]);
   }
 
+  /** Like `flushed`, but also waits for records that are written in the meantime. */
   async drained(): Promise<void> {
     const newest = this.#newest;
     await this.flushed();

@@ -49,20 +49,25 @@ const letterBytesMax = valueBytesMax - 1024;
 const topicHeader = 'scalebus-remote-topic';
 
 /**
- * Publishes the messages that a bridge's subscriptions receive on the bus. Each part has one receiver, to which the
- * open link passes its batches.
+ * Publishes on the bus the messages that a bridge's subscriptions receive from the external server. Each part of the
+ * bridge (a queue with its connection) has one receiver, to which the open connection passes its batches. A route is
+ * one item of the field `subscription`.
  *
  * Batches are processed one at a time, and only while the node is ready to publish. Every message is either published,
- * dropped (filtered, looped back, or a duplicate of a recent id), or stored as a dead letter. `deliver` resolves only
- * after that, so the connector can then acknowledge the batch to the server.
+ * dropped (filtered, looped back, or a duplicate of a recent id), or stored as a dead letter for a later replay.
+ * `deliver` resolves only after that, so the connector can then acknowledge the batch to the server.
  *
  * With `ack: received`, publishing does not wait for the subscribers. Otherwise it waits until they have handled the
- * event, through the sinks if replication is on.
+ * event. If replication is on, it publishes through `sinks`, which waits until the streams, rules and bridges that
+ * select the topic have stored it.
  */
 export class Receiver {
   readonly #file: BridgeFile;
   readonly #parts: BridgeParts;
   readonly #deadLetters: DeadLetters;
+  /**
+   * The id of this bridge in the headers of the messages that it sends, by which it recognises them if they come back.
+   */
   readonly #origin: string;
   readonly #ids = new BoundedMap<string, true>(idsMax);
   readonly #serialize = createSerializer();
@@ -224,7 +229,7 @@ export class Receiver {
     const fitting = Object.entries(headersOf(message))
       .filter((pair) => pair.every(fits) && (bytes += utf8Length(pair.join(''))) <= letterHeadersBytesMax)
       .slice(0, headersMax - 1);
-    // A truncated or unreadable message gets no route, so a replay does not publish it.
+    // A truncated or unreadable message gets the route index -1, so a replay does not publish it.
     const isTruncated = payload.length > letterBytesMax;
     const among = joinTraits(this.#file.subscriptions);
     const mark = routeMarkToString({

@@ -1,3 +1,8 @@
+/**
+ * When an MQTT bridge subscribes, the server sends its retained messages. They are outdated if another bridge of this
+ * cluster still has newer ones for the same server in its queue, and would replace the newer local values. This file
+ * finds those queued messages, so that the subscribing bridge can wait until they are sent.
+ */
 import type { CancelToken } from '../../base/cancel.js';
 import { readField } from '../../base/errors.js';
 import { sleep } from '../../base/time/waiting.js';
@@ -6,7 +11,7 @@ import { type BridgeParts, type FoundRetained, type QueueState, queueName } from
 import type { BridgeFile } from './file/read-bridge.js';
 import { untilSent } from './waiting-retained.js';
 
-/** A bridge that is about to subscribe. */
+/** A bridge that is about to subscribe to `filters`. `place` identifies its first server by hosts and user. */
 interface Requester {
   readonly file: BridgeFile;
   readonly parts: BridgeParts;

@@ -16,7 +16,14 @@ import { PartRunner } from './part-runner.js';
 const turnMs = 400;
 const turnsMax = 5;
 
-/** One bridge on one node: its intake, and a runner for each queue whose leader is here. */
+/**
+ * One bridge on one node. A bridge has one or more parts, each with a queue, which is a stream, and a connection to the
+ * external server. The intake appends events to the queues on every node that has the bridge. A runner sends the queue
+ * of one part, and exists only on the leader of that queue.
+ *
+ * Whenever the bridge file or a queue changes, this class reconciles: it creates missing queues, and starts and stops
+ * runners to match the leaders.
+ */
 export class RunningBridge {
   readonly intake: Intake;
   readonly runners: Map<number, PartRunner> = new Map();

@@ -29,12 +29,14 @@ export interface SenderParts extends BridgeParts {
 const retryDelayMs = 2000;
 
 /**
- * The driver of a part's `SendWindow`. It reads records from the queue while the window has capacity, maps them to
- * messages, and passes the window's batches to the open link. `PartRunner` owns it, and saves the progress after
- * `onProgress`.
+ * Sends the records of one queue of a bridge to the external server. It is the driver of a `SendWindow`, the state
+ * machine that holds the records that have been read and are not finished yet. It reads records from the queue while
+ * the window has capacity, maps them to messages, and passes the window's batches to the open link. `PartRunner` owns
+ * it, and saves the progress after `onProgress`.
  *
  * The window decides about batching, order and retries. The sender does the I/O: it reports each response to the
- * window, stores dead letters, and sends receipts to the nodes that wait for delivery.
+ * window, stores the messages that are given up as dead letters, and sends receipts to the nodes on which a publisher
+ * waits for delivery (`ack: delivered`).
  *
  * At most one read is in progress, and records enter the window in sequence order. A message that has failed for good
  * stays unfinished in the window until its dead letter is stored.

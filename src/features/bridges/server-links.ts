@@ -21,7 +21,10 @@ import { StaleSessions } from './stale-sessions.js';
 import { traceBatch } from './send-spans.js';
 import type { BridgeFile } from './file/read-bridge.js';
 
-/** The part of a bridge that uses the link. */
+/**
+ * The part of a bridge (one queue with its connection) that uses the link. `origin` distinguishes the bridge from those
+ * of other clusters.
+ */
 export interface LinkUser {
   readonly part: number;
   readonly origin: string;
@@ -61,9 +64,10 @@ function findRetryAfterMs(cause: unknown): number {
 }
 
 /**
- * The driver of a part's `Failover` state machine. It keeps one link to a server open, and probes higher-priority
- * servers in order to fail back. `PartRunner` creates an instance whenever the part may connect, and stops it when it
- * may not.
+ * Keeps one part of a bridge connected to one of the bridge's servers, which are listed in order of preference. A link
+ * is such a connection, as the connector for that kind of server opens it. This class is the driver of the `Failover`
+ * state machine: it keeps one link open, and probes higher-priority servers in order to fail back. `PartRunner` creates
+ * an instance whenever the part may connect, and stops it when it may not.
  *
  * `#attempt` is the current link. It is connecting (no `link` yet), open, or leaving (`isLeaving`), in which case no
  * new batch is sent and work in flight may finish. Any error of a send, a delivery or the connection fails the whole
@@ -268,6 +272,10 @@ export class ServerLinks {
     return entry.open(this.#file.tlsSchemes.includes(entry.scheme));
   }
 
+  /**
+   * Limits the duration of `work`. `missing` begins the timeout error, unless the connector has described what it waits
+   * for.
+   */
   #within<Value>(timeoutMs: number, work: Promise<Value>, wait: Wait, missing: string): Promise<Value> {
     return within(this.#parts.clock, timeoutMs, work, () => {
       const limit = `within ${timeoutMs} ms`;

@@ -12,7 +12,10 @@ import {
   type NodeStreams,
 } from '../../state/streams/api/engine.js';
 
-/** Implements the queues of bridges on the streams of a node. */
+/**
+ * Implements the queues of bridges on the streams of a node. A queue is a stream named `bridge.…` that holds outgoing
+ * messages. Any node appends to it, and its leader reads it and stores the send progress with it.
+ */
 export function createQueues(streams: NodeStreams): Queues {
   const { self, directory, local, codec } = streams.parts;
   const leaders = new WeakMap<HostedStream, QueueLeader>();

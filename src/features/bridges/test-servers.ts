@@ -20,7 +20,10 @@ export interface RunningVersion {
 /** Maximum timeout of a test. It is short, because a person is waiting for the result. */
 const testMaxMs = 10_000;
 
-/** Connects to all servers concurrently, logs in, and disconnects. It sends no message and starts no subscription. */
+/**
+ * Implements `scalebus bridge test`. Connects to all servers of a bridge concurrently, logs in, and disconnects. It
+ * sends no message and starts no subscription.
+ */
 export function testServers(file: BridgeFile, deps: Deps, running?: RunningVersion): Promise<ServerTest[]> {
   // Log the test, because it leaves no entry in the history of resources.
   const servers = file.servers.map(({ label }) => label);

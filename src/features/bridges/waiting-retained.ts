@@ -1,3 +1,8 @@
+/**
+ * When an MQTT bridge subscribes, the server sends its retained messages. They are outdated if newer ones still wait in
+ * the bridge's queue, and would replace the newer local values. This file finds those queued messages, and waits until
+ * they are finished, which means delivered or dropped.
+ */
 import type { CancelToken } from '../../base/cancel.js';
 import type { Clock } from '../../base/clock.js';
 import { sleep } from '../../base/time/waiting.js';
@@ -9,7 +14,7 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
 
-/** The queue of a part, with its send progress. */
+/** One queue of a bridge, with its send progress. `past` has the earlier versions of the bridge's forwards. */
 export interface Backlog {
   readonly file: BridgeFile;
   readonly parts: BridgeParts;
@@ -84,7 +89,10 @@ export function joinWaiting(all: readonly WaitingRetained[]): WaitingRetained | 
   };
 }
 
-/** The first sequence that is not finished. */
+/**
+ * The first sequence that is not finished. All records before `position` are finished, except for the ranges
+ * `[first, next)` in `open`.
+ */
 export function oldestOf({ open, position }: SendProgress): number {
   return open[0]?.[0] ?? position;
 }
