@@ -1,3 +1,9 @@
+/**
+ * The interface between a bridge and its connector, the code that speaks to one kind of external system. The bridge
+ * calls `BridgeEnd.configure` with its fields, then `connect` of the result, and then `send` and `receive` of that
+ * link. A forward is an item of the bridge file that selects events to send. A part is one of the bridge's queues, with
+ * its own link.
+ */
 import type { CancelToken } from '../../../base/cancel.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/logger.js';

@@ -1,4 +1,8 @@
-/** The API with which another feature writes to an external system, through a bridge with its own connector. */
+/**
+ * The API with which another feature writes to an external system, through an internal bridge. The history uses it to
+ * write to databases. The feature supplies the connector, which speaks the protocol, and the bridge provides the queue
+ * on disk, retries and failover.
+ */
 import type { FeatureHost } from '../../../host/feature.js';
 import { must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
@@ -20,8 +24,8 @@ export { timescaleSql, toHypertableSql } from '../connectors/sql/postgresql-tabl
 export { serverToLogin } from '../connectors/sql/server-login.js';
 
 /**
- * The definition of a feature's bridge, which has one part. Its fields come from a resource, so it can only read the
- * secrets that a bridge resource may read.
+ * The definition of a feature's bridge, which has a single queue. Its fields come from a resource, so it can only read
+ * the secrets that a bridge resource may read.
  */
 export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
   /** The name of the bridge. It contains a dot, so it cannot collide with a user's bridge. */
@@ -30,6 +34,9 @@ export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
   readonly connectors: Readonly<Record<string, ConnectorEntry>>;
   /** Computes the key of a message when it is sent. It replaces the field `key`. */
   readonly keyOf: (event: BusEvent) => string;
+  /**
+   * The connector's unfinished work for messages that it has confirmed. It is stored with the position of the queue.
+   */
   readonly endState?: ConnectorState;
 }
 
@@ -37,7 +44,10 @@ export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
 export interface FeatureBridge {
   /** Resolves when the queue has the message. */
   send(topic: string, value: unknown): Promise<void>;
-  /** Waits until the messages accepted so far are finished. See `BridgePeers.awaitSent`. */
+  /**
+   * Waits until the messages accepted so far are delivered or dropped, except those of keys that the connector has put
+   * on hold. After a timeout, the result says up to which time they are.
+   */
   awaitSent(waitMs: number): Promise<SentState>;
   info(): Promise<BridgeInfo>;
   /** The first server, with its current secrets. */
@@ -47,7 +57,10 @@ export interface FeatureBridge {
   findWriteError(): string | undefined;
   /** True if any node runs bridges of a release that does not support `ConnectorState`. */
   hasEarlierRelease(): boolean;
-  /** Stops the bridge. Its queue is retained, and reports keep waiting for the bridge unless `isDeleted` is set. */
+  /**
+   * Stops the bridge. Its queue is retained, and the acknowledgements of device reports keep waiting for the bridge
+   * unless `isDeleted` is set.
+   */
   stop(isDeleted: boolean): Promise<void>;
 }
 

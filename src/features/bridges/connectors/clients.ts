@@ -1,4 +1,4 @@
-/** Helpers for connectors that use the client libraries of external systems. */
+/** Helpers for the connectors of bridges, which speak to external systems, often through their client libraries. */
 import { ClusterError } from '../../../base/errors.js';
 import type { BridgeContext, BridgeMessage, BridgePlan, BridgeServer, BridgeSettings } from '../api/bridge.js';
 
@@ -31,7 +31,7 @@ export function requireNoSubscriptions({ subscriptions, settings, type }: Bridge
   }
 }
 
-/** Reads a required, non-empty string field. */
+/** Reads a required, non-empty string field. `todo` is the advice in the error if it is missing. */
 export function requireString(settings: BridgeSettings, name: string, todo: string): string {
   const text = settings.text(name);
   if (text === undefined || text === '') throw settings.fault(name, todo);
@@ -51,7 +51,10 @@ export const idHeader = 'scalebus-id';
 /** The header with the queue of a message and its position there. */
 export const positionHeader = 'scalebus-position';
 
-/** Returns the part of `positionHeader` that precedes the sequence number. */
+/**
+ * Returns the start of the `positionHeader` value, which precedes the sequence number. It identifies the queue by the
+ * id of the bridge (`origin`) and the index of the queue (`part`).
+ */
 export function positionPrefixOf({ origin = '', part }: BridgeContext): string {
   return `${origin}/${part}:`;
 }

@@ -36,6 +36,7 @@ interface Setup extends Pick<Session, 'nats' | 'jetstream'> {
   readonly given: Resolved<typeof jetstreamFields>;
 }
 
+/** One subscription of the bridge. `route` is its index in the bridge file. */
 interface Source {
   readonly route: number;
   readonly subject: string;
@@ -214,7 +215,11 @@ function toSubject(topic: string): string {
   return subject;
 }
 
-/** Classifies a publish error. Throws if it is an error of the link and not of the message. */
+/**
+ * Classifies a publish error. Throws if it is an error of the link and not of the message. With `needsWitness`, the
+ * bridge only gives up on the message if others of its forward succeed. `unclear` means that either the message or the
+ * server may be the cause.
+ */
 async function toRefusal(session: Session, error: unknown, subject: string): Promise<Refusal> {
   const reason = errorText(error);
   if (tooLargeCodes.has(readField(error, 'code')) || reason.includes('max_payload')) {

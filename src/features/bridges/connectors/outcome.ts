@@ -4,7 +4,11 @@ import type { Sliced } from '../../../base/time/slices.js';
 import { finishSoon } from '../../../io/codec/codec-queue.js';
 import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.js';
 
-/** The reason why a server did not accept a message or a request. */
+/**
+ * The reason why a server did not accept a message or a request. The kinds `refused` and `too-large` are final. The
+ * bridge sends a message again after `retry`, `wait` (a part of the server is down) and `unclear` (either the message
+ * or the server may be the cause).
+ */
 export type Refusal = Omit<BridgeFailure, 'index'>;
 
 /** A message in the form that the client library needs, with its index in the batch. */
@@ -18,8 +22,9 @@ export interface Item<Data> {
 export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | undefined>;
 
 /**
- * Collects the messages of one batch that the server did not accept. If a server rejects a whole request, `send`
- * bisects it to find the bad messages.
+ * Collects the messages of one batch that the server did not accept. The connector of a bridge creates one for each
+ * batch, and returns its `failures`. If a server rejects a whole request, `send` bisects it to find the bad messages,
+ * so that they do not block the good ones.
  *
  * A *lane* consists of the messages with the same forward, topic and key. Their order must be preserved.
  */
@@ -86,7 +91,10 @@ export class Outcome {
     return this.#blockedLanes.size > 0 && this.#blockedLanes.has(laneOf(message));
   }
 
-  /** Sends items. If the server rejects them together, sends the halves in order, until the bad ones are found. */
+  /**
+   * Sends items. If the server rejects them together, sends the halves in order, until the bad ones are found.
+   * `isRepeated` means that the items were sent before, and counts them as repeated.
+   */
   async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>, isRepeated = false): Promise<void> {
     const items = this.#blockedLanes.size === 0 ? all : all.filter((item) => !this.isBlocked(item));
     if (items.length === 0) return;

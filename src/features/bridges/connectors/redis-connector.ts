@@ -21,6 +21,7 @@ import { redisFields, redisForwardFields, redisRouteFields } from './options.js'
 
 interface RedisSettings {
   readonly group: string;
+  /** Where a new consumer group begins: `0` at the first entry, and `$` after the last one. */
   readonly start: '0' | '$';
   readonly forwards: readonly { readonly isChannel: boolean; readonly lengthMax: number | undefined }[];
   readonly subscriptions: readonly { readonly isChannel: boolean; readonly name: string }[];
@@ -45,7 +46,7 @@ const abandonedMs = 60_000;
 /** Maximum size of the channel messages that wait for delivery. Redis channels have no backpressure. */
 const waitingBytesMax = 32 * 1024 * 1024;
 
-/** Writes to streams and channels of Redis or Valkey, and reads from them. */
+/** The bridge connector that writes to streams and channels of Redis or Valkey, and reads from them. */
 export const redisConnector: BridgeEnd = {
   async configure(plan) {
     const settings = readSettings(plan);
@@ -185,7 +186,7 @@ class RedisLink {
   async #receive(deliver: Deliver): Promise<void> {
     const { subscriptions, group, start } = this.#settings;
     for (const [route, { isChannel, name }] of subscriptions.entries()) {
-      // Each subscriber of a channel gets every message, so only one part subscribes.
+      // Each subscriber of a channel gets every message, so only the first of the bridge's parallel parts subscribes.
       if (isChannel && this.#context.part > 0) continue;
       if (!isChannel && this.#routesOf(name)[0] !== route) continue;
       const client = await within(
@@ -208,6 +209,7 @@ class RedisLink {
     }
   }
 
+  /** Returns the indexes of the subscriptions that read a stream. */
   #routesOf(stream: string): number[] {
     return this.#settings.subscriptions.flatMap(({ isChannel, name }, route) =>
       !isChannel && name === stream ? [route] : [],
@@ -239,7 +241,7 @@ class RedisLink {
     const { group } = this.#settings;
     const consumer = `part-${this.#context.part}`;
     const routes = this.#routesOf(stream);
-    // Start with the entries that this consumer has received but not acknowledged.
+    // Position `0` reads the entries that this consumer has received but not acknowledged, and `>` reads new ones.
     let position = '0';
     while (!this.#closed.signal.aborted) {
       const reply = await client.run<[[Buffer, Entry[]]] | null>(

@@ -46,12 +46,13 @@ const roundsMax = 16;
 const compress = promisify(gzip);
 
 /**
- * The connector that posts batches to a webhook or to the HTTP interface of a database.
+ * The bridge connector that posts batches to a webhook or to the HTTP interface of a database.
  *
  * The `HttpFormat` turns a batch into one request body. If the server rejects the request because of its content,
  * `Outcome` bisects the batch to find the bad messages. Other errors fail the link, so the bridge retries or fails
  * over. A rejection is only trusted if the server has accepted something in both this batch and the previous one.
- * Otherwise the failure gets `needsWitness`.
+ * Otherwise the failure gets `needsWitness`: the bridge then gives up on the message only after another message of the
+ * same forward has succeeded.
  */
 export const httpConnector: BridgeEnd = {
   configure(plan) {

@@ -9,7 +9,10 @@ import { readBulkItem } from './http-refusals.js';
 import { take } from '../../file/fields.js';
 import { elasticsearchFields, ndjsonFields } from '../options.js';
 
-/** Encodes messages as the body of a request. */
+/**
+ * Encodes the messages of an HTTP bridge as the body of a request. The bridge's field `format` selects the
+ * implementation.
+ */
 export interface HttpFormat {
   readonly contentType: string;
   /**

@@ -1,3 +1,9 @@
+/**
+ * Decides whether an HTTP error is caused by the messages of a bridge or by the server. A server error is thrown, so
+ * that the bridge reconnects or fails over. Otherwise the result is a `Refusal`: `refused` and `too-large` give up on
+ * the message, `retry` sends it again later, and `unclear` means that either may be the cause, so the batch is sent
+ * again in halves.
+ */
 import { ClusterError, errorText, readField } from '../../../../base/errors.js';
 import { toJson } from '../../../../base/plain-json.js';
 import type { HttpResponse } from '../../../../io/http-client/http-client.js';
