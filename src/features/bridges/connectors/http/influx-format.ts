@@ -29,8 +29,9 @@ const nanosecondsPerUnit = new Map([
 ]);
 
 /**
- * The line protocol of InfluxDB, which TDengine also reads. The fields of a point are the fields of the message's
- * value.
+ * Encodes the messages of an HTTP bridge in the line protocol of InfluxDB, which TDengine also reads. Each message
+ * becomes one point: its topic is the measurement, and the fields of its value are the fields. The generators yield
+ * within large values, so that they do not block the event loop.
  */
 export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): HttpFormat {
   const unitOf = (query: URLSearchParams): bigint => {
@@ -116,7 +117,8 @@ function* writeFields(
 }
 
 /**
- * Adapts an encoded field to the type that the server has reported. Returns `undefined` if the field should be omitted.
+ * Adapts an encoded field (`text`) to the type that the server has reported. `given` has the top-level fields of the
+ * value. Returns `undefined` if the field should be omitted.
  */
 function adaptField([name, value]: Field, text: string, type: string, given: readonly Field[]): string | undefined {
   if (type === typeOf(text)) return text;
@@ -146,8 +148,9 @@ function typeOf(field: string): string {
 }
 
 /**
- * Adds a field for the path of each nested value. The JSON of an object remains a field too, because queries may read
- * it. A path that collides with a field name, or is not a valid name, appears only in that JSON.
+ * Adds a field for the path of each nested value, such as `ENERGY.Power`. The JSON of an object remains a field too,
+ * because queries may read it. A path that collides with a field name, or is not a valid name, appears only in that
+ * JSON. `isFull` counts characters, and returns true when it is time to pause.
  */
 function* withPaths(fields: readonly Field[], isFull: IsFull): Sliced<Iterable<Field>> {
   if (fields.every(([, value]) => typeof value !== 'object')) return fields;

@@ -1,4 +1,4 @@
-/** Compresses and decompresses the records of a batch. */
+/** Compresses and decompresses the records of a Kafka record batch. */
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import type { CompressionAlgorithmValue } from '@platformatic/kafka';

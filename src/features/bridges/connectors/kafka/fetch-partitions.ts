@@ -15,6 +15,7 @@ export interface FetchedPartition {
   readonly topic: string;
   readonly partition: number;
   readonly errorCode: number;
+  /** The aborted transactions, whose records the reader must skip. */
   readonly aborted: readonly { readonly producerId: bigint; readonly firstOffset: bigint }[];
   /** The raw record batches. */
   readonly bytes: Buffer;
@@ -26,7 +27,10 @@ const fetchBytesMax = 1_048_576;
 const readCommitted = 1;
 const none = -1;
 
-/** Sends one Fetch request, without decoding the records. Rejects if a partition has an error. */
+/**
+ * Sends one Kafka Fetch request for `KafkaReader`, without decoding the records. The broker waits up to `waitMs` for
+ * new ones. Rejects if a partition has an error.
+ */
 export async function fetchPartitions(
   kafka: Kafka,
   connection: Connection,

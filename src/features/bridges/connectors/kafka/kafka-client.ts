@@ -5,7 +5,10 @@ import type { BridgeContext } from '../../api/bridge.js';
 /** The loaded client library. */
 export type Kafka = typeof Library;
 
-/** The library, options and context that the producer and the consumer of one link share. */
+/**
+ * The library, options and context that the producer and the consumer of one link share. A link is the connection of a
+ * bridge to one Kafka cluster.
+ */
 export interface KafkaClient {
   readonly kafka: Kafka;
   readonly options: Library.BaseOptions;

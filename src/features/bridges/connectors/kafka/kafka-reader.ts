@@ -24,9 +24,10 @@ type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
 const idleWaitMs = 200;
 
 /**
- * A member of a consumer group, for one link. It loops over fetch, deliver and commit, so an offset is only committed
- * after its records were delivered. After each group join, it reloads the positions of its assigned partitions. Any
- * error ends the loop, and is reported through `onLost`.
+ * Reads the Kafka topics of a bridge's subscriptions, as a member of a consumer group. It lasts as long as one
+ * connection of the bridge. It loops over fetch, deliver and commit, so an offset is only committed after the bridge
+ * has processed its records. After each group join, it reloads the positions of its assigned partitions. Any error ends
+ * the loop, and is reported through `onLost`.
  *
  * The client library maintains the group membership. Its own message stream is not used, because that tracks only one
  * aborted transaction per producer in a fetch, and fails forever at an offset that was deleted.
@@ -135,6 +136,10 @@ export class KafkaReader {
     }
   }
 
+  /**
+   * Loads the committed offsets of the assigned partitions. In Kafka, the timestamp -2 selects the first offset and -1
+   * the end, and a negative committed offset means that there is none.
+   */
   async #loadPositions(): Promise<void> {
     this.#isReassigned = false;
     this.#positions = [];

@@ -28,6 +28,7 @@ export interface WriterSettings {
   readonly partitions: readonly (EventFunction<unknown> | undefined)[];
 }
 
+/** A message with its encoded key and its partition. */
 type Placed = Item<{ readonly key: Buffer; readonly partition: number }>;
 
 /** The records of one partition. */
@@ -37,12 +38,15 @@ interface Group {
   readonly items: readonly Placed[];
 }
 
+/** The encoded batch for one partition. `result` is undefined until Kafka has stored or finally rejected it. */
 interface Request extends Group, PartitionBatch {
   result?: 'stored' | Refusal;
 }
 
 /**
  * Errors that Kafka returns before it stores anything, and that are caused by records or by the settings of one topic.
+ * `unclear` means that either a message or the server may be the cause. With `needsWitness`, the bridge only gives up
+ * on a message if others of its forward succeed.
  */
 const refusalKinds = new Map<unknown, Omit<Refusal, 'reason'>>([
   ['MESSAGE_TOO_LARGE', { kind: 'too-large' }],
@@ -63,8 +67,9 @@ const attemptsMax = 4;
 const retryMs = 100;
 
 /**
- * The Kafka producer of one link. `send` groups a batch by partition, encodes one record batch for each, and sends one
- * Produce request to each leader. If a partition rejects its records, `Outcome` bisects them.
+ * The Kafka producer for one connection of a bridge. `send` groups a batch by partition, encodes one record batch for
+ * each, and sends one Produce request to each leader. If a partition rejects its records, `Outcome` bisects them to
+ * find the bad ones.
  *
  * With idempotence, the writer tracks the sequence number of each partition itself:
  * - A sequence number only advances when Kafka has confirmed the batch.
@@ -234,7 +239,9 @@ export class KafkaWriter {
     }
   }
 
-  /** Sends requests to one leader. Rejects unless every request has a result afterwards. */
+  /**
+   * Sends requests to one leader. `isFirst` is false for a retry. Rejects unless every request has a result afterwards.
+   */
   async #sendTo(leader: Broker | undefined, requests: readonly Request[], isFirst: boolean): Promise<void> {
     if (leader === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
     const codes = await produce(this.#client, await this.#producer.connections.get(leader), requests);

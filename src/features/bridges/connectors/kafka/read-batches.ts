@@ -50,6 +50,10 @@ export function* splitBatches(kafka: Kafka, all: Buffer): Generator<FetchedBatch
   }
 }
 
+/**
+ * Validates a batch and reads its header. The CRC is at byte 17, the attributes at 21, the offset delta of the last
+ * record at 23, the producer id at 43, and the record count at 57.
+ */
 function readHead(kafka: Kafka, bytes: Buffer): FetchedBatch {
   const firstOffset = bytes.readBigInt64BE(0);
   if ((bytes[versionAt] ?? 2) < 2) {

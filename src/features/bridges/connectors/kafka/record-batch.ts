@@ -21,6 +21,7 @@ export interface BatchHead {
   /** Undefined without idempotence. */
   readonly producer: ProducerInfo | undefined;
   readonly firstSequence: number;
+  /** Identifies the bridge's queue. In `positionHeader`, it precedes the sequence of the message in that queue. */
   readonly positionPrefix: string;
 }
 
@@ -29,7 +30,11 @@ export const batchHeadBytes = 61;
 const idName = Buffer.from(idHeader);
 const positionName = Buffer.from(positionHeader);
 
-/** Encodes records as one batch. `records` must not be empty. */
+/**
+ * Encodes records as one batch. `records` must not be empty. The header has the first offset (left at 0), length,
+ * leader epoch, version, CRC, attributes, last offset delta, first and last time, producer id and epoch, first sequence
+ * number and record count, in that order.
+ */
 export function recordsToBatch(kafka: Kafka, records: readonly KafkaRecord[], head: BatchHead): Buffer {
   const firstMs = records.reduce((min, { message }) => Math.min(min, Math.floor(message.timeMs)), Infinity);
   const lastMs = records.reduce((max, { message }) => Math.max(max, Math.floor(message.timeMs)), 0);

@@ -21,13 +21,16 @@ const refusalKinds = new Map<number, Refusal['kind']>([
 ]);
 /**
  * Status codes for an invalid topic, and for a topic type that does not accept such messages. They can apply to all
- * messages of a forward.
+ * messages of a forward, so they set `needsWitness`: the bridge only gives up on a message if others succeed.
  */
 const topicCodes: ReadonlySet<number> = new Set([40_002, 40_014]);
 const topicNotFound = 40_402;
 const callsMax = 64;
 
-/** The connector that sends to RocketMQ 5 through its gRPC proxy. */
+/**
+ * The bridge connector that sends to RocketMQ 5 through its gRPC proxy. Each message is one call. The messages of a key
+ * are sent one after the other, which keeps their order, and up to `callsMax` keys are sent concurrently.
+ */
 export const proxyConnector: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);

@@ -27,8 +27,9 @@ interface Settings extends GroupSettings {
 }
 
 /**
- * The connector for the remoting protocol of RocketMQ 4 and 5, which talks to name servers and brokers directly. It
- * sends, and reads as a consumer group.
+ * The bridge connector for the remoting protocol of RocketMQ 4 and 5, which talks to name servers and brokers directly.
+ * It sends, and reads as a consumer group. Name servers provide the route of a topic, which lists the brokers that have
+ * it.
  */
 export const classicConnector: BridgeEnd = {
   configure(plan) {
@@ -46,6 +47,7 @@ export const classicConnector: BridgeEnd = {
   },
 };
 
+/** Opens one link. `seenOf` returns the names of the brokers that were seen for a topic, including on earlier links. */
 async function connect(
   server: BridgeServer,
   context: BridgeContext,

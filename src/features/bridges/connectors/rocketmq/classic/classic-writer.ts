@@ -23,12 +23,13 @@ import { noTopicError } from './name-servers.js';
 import { chooseQueue } from './routes.js';
 import type { Target, TargetParts, WriteTargets } from './write-targets.js';
 
-/** An item of `forwards` on one link. */
+/** An item of the bridge's `forwards` on one link. `targets` has the brokers of its topic. */
 export interface WriteRoute {
   readonly targets: WriteTargets;
   readonly tag: EventFunction<string> | undefined;
 }
 
+/** One queue of a topic at a broker. `target` is that broker, and `master` the address of its master. */
 interface Destination {
   readonly targets: WriteTargets;
   readonly target: Target;
@@ -60,11 +61,12 @@ const brokerCodes = new Set([
 ]);
 
 /**
- * The RocketMQ producer of one link. `send` groups a batch by topic, broker and queue. Each queue has one request at a
- * time, so a key keeps its order.
+ * The RocketMQ producer for one link (connection) of a bridge. `send` groups a batch by topic, broker and queue. Each
+ * queue has one request at a time, so a key keeps its order.
  *
- * A broker that fails is marked as down, and its messages get the result `wait`, while other brokers continue. A
- * background loop refreshes the routes and retries such brokers. The link only fails when no broker is usable.
+ * A broker that fails is marked as down, by storing the error as its `state`. Its messages get the result `wait`, with
+ * which the bridge retries them without using up attempts, while other brokers continue. A background loop refreshes
+ * the routes from the name servers and retries such brokers. The link only fails when no broker is usable.
  *
  * Calls of `send` must not overlap.
  */
@@ -226,7 +228,10 @@ export class ClassicWriter {
   }
 }
 
-/** Classifies the response to a send. Throws if the broker is to blame. */
+/**
+ * Classifies the response to a send of `count` messages. Throws if the broker is to blame. `unclear` means that either
+ * a message or the broker may be the cause.
+ */
 function classifyResponse({ targets, target }: Destination, count: number, response: Frame): Refusal | undefined {
   const { code, remark } = response;
   if (code === responseCodes.ok) {

@@ -21,8 +21,9 @@ interface Link {
 }
 
 /**
- * One connection per host, opened on demand. A call that fails or times out closes the connection, which fails all
- * other calls on it.
+ * Makes calls in RocketMQ's remoting protocol, for a bridge. There is one connection per host, opened on demand, and
+ * responses are matched to requests by id. A call that fails or times out closes the connection, which fails all other
+ * calls on it.
  */
 export class ConnectionPool {
   readonly #server: BridgeServer;
