@@ -1,4 +1,8 @@
-/** Converts values for the columns of a table, and back. */
+/**
+ * Converts the values that a bridge writes to an SQL table into cells, and back. A cell is a parameter of a statement,
+ * in the form that its column's type needs. The generators pause within large values, so that they do not block the
+ * event loop.
+ */
 import { isUtf8 } from 'node:buffer';
 import { isBytes } from '../../../../base/data.js';
 import { ClusterError } from '../../../../base/errors.js';

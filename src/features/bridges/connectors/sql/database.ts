@@ -1,3 +1,4 @@
+/** The interfaces that let the SQL connector of bridges write to PostgreSQL and MySQL with the same code. */
 import type { Socket } from 'node:net';
 import type { Sliced } from '../../../../base/time/slices.js';
 import type { Refusal } from '../outcome.js';
@@ -67,8 +68,8 @@ export interface Dialect {
   /** Returns SQL that converts a column to milliseconds since 1970. */
   epochMs(column: string): string;
   /**
-   * Classifies an error, or returns `undefined` if it is certainly not caused by a value. `columns` are the columns
-   * that the statement fills.
+   * Classifies an error: `refused` or `too-large` if a value is the cause, `unclear` if it may be, and `undefined` if
+   * it certainly is not. `columns` are the columns that the statement fills.
    */
   findRefusal(error: unknown, columns: readonly string[]): Refusal['kind'] | undefined;
   isMissingTable(error: unknown): boolean;

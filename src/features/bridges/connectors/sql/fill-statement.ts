@@ -4,8 +4,9 @@ import { weighCell } from './cells.js';
 import type { Cell } from './database.js';
 
 /**
- * Replaces each `?` of a MySQL statement with a cell. The statement MUST have no other `?`. `escape` is the driver's
- * function, which also puts quotes around a string.
+ * Replaces each `?` of a MySQL statement with a cell (a parameter value). The driver would do that without pausing, and
+ * block the event loop for a large statement. The statement MUST have no other `?`. `escape` is the driver's function,
+ * which also puts quotes around a string.
  */
 export function* fillStatement(sql: string, cells: readonly Cell[], escape: (cell: Cell) => string): Sliced<string> {
   const isFull = countSteps(charactersPerSlice);

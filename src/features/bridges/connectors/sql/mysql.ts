@@ -25,7 +25,7 @@ const serverStates = /^(?:(?:08|25|28|40|70)...|42S02|42S22)$/;
 /** Error numbers that are not caused by a value: full disk or table, lock timeout, and read-only server. */
 const serverErrors = new Set<unknown>([1021, 1114, 1205, 1290, 1836]);
 
-/** Loads `mysql2`, for MySQL and MariaDB. */
+/** Loads `mysql2`, and returns the dialect with which a bridge writes rows to MySQL and MariaDB. */
 export async function loadMysql(): Promise<Dialect> {
   const connect = await loadMysqlDriver('this bridge');
   return {

@@ -20,7 +20,11 @@ export function quote(name: string): string {
   return name.replaceAll(/[^.]+/g, '"$&"');
 }
 
-/** Creates a table in one transaction, so no other node sees it without its index, or before it is a hypertable. */
+/**
+ * Creates the PostgreSQL table of a bridge. With TimescaleDB it becomes a hypertable, which is partitioned by time, if
+ * its key allows that. This is one transaction, so no other node sees the table without its index, or before it is a
+ * hypertable.
+ */
 export async function createPostgresqlTable(query: Database['query'], plan: TablePlan): Promise<void> {
   const { types, key, index } = plan;
   const table = quote(plan.table);

@@ -27,7 +27,7 @@ const kinds = new Map<number, ColumnKind>([
  */
 const serverStates = /^(?:(?:08|25|28|40|53|55|57|58)...|42P01|42703)$/;
 
-/** Loads `pg`, for PostgreSQL and TimescaleDB. */
+/** Loads `pg`, and returns the dialect with which a bridge writes rows to PostgreSQL and TimescaleDB. */
 export async function loadPostgresql(): Promise<Dialect> {
   const connect = await loadPostgresqlDriver('this bridge');
   return {

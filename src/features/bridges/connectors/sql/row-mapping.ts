@@ -6,7 +6,11 @@ import { rowFields } from '../options.js';
 import { findTablePlan, type TablePlan } from './table-plan.js';
 import type { Resolved } from '../../../../config/field.js';
 
-/** How the messages of one forward become rows. */
+/**
+ * How the messages of one forward become rows. A forward is an item of an SQL bridge's file that selects events and
+ * names their table and columns. A message becomes one row or, with the field `each`, one row for each field of an
+ * object.
+ */
 export interface RowMapping {
   readonly table: string;
   readonly columns: readonly string[];

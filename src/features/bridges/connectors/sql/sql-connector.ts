@@ -25,6 +25,11 @@ export const postgresqlConnector: BridgeEnd = createSqlConnector(loadPostgresql)
 /** Writes rows to MySQL or MariaDB. */
 export const mysqlConnector: BridgeEnd = createSqlConnector(loadMysql);
 
+/**
+ * Creates the bridge connector for a database. Each forward (an item of the bridge file that selects events) inserts
+ * its messages into one table. If the database rejects a statement, `Outcome` bisects its messages to find the bad
+ * ones. One forward with the field `history` also makes its table readable as device history.
+ */
 function createSqlConnector(load: () => Promise<Dialect>): BridgeEnd {
   return {
     async configure(plan) {

@@ -37,11 +37,12 @@ const debounceMs = 100;
 const connectionCodes = new Set<unknown>(['link-lost', 'deadline-exceeded', 'unavailable']);
 
 /**
- * A member of a RocketMQ consumer group, for one link. Brokers do not assign queues, so every member rebalances by
- * itself.
+ * Reads the subscriptions of a bridge from RocketMQ, as a member of a consumer group. It lasts as long as one link
+ * (connection) of the bridge. A topic consists of queues on several brokers, which its route lists. Brokers do not
+ * assign queues, so every member computes by itself which ones it reads: its share.
  *
- * Each round fetches the routes, sends heartbeats, computes this member's share of the queues, and takes or renews
- * their locks. Rounds run periodically, and after a broker reports a change of members.
+ * Each round fetches the routes, sends heartbeats, computes the share, and takes or renews the locks of its queues.
+ * Rounds run periodically, and after a broker reports a change of members.
  *
  * - A `QueueReader` is only started for a queue that this member has locked, and is stopped if the lock is lost or its
  *   broker fails.

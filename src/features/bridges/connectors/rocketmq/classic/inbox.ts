@@ -7,8 +7,9 @@ const deliverCountMax = 1000;
 const deliverBytesMax = 4 * 1024 * 1024;
 
 /**
- * Combines the pulls of several queues into one delivery, because a broker returns only 32 messages at a time and each
- * delivery may wait for a disk.
+ * Combines the messages that are pulled from several RocketMQ queues into one delivery to the bridge, because a broker
+ * returns only 32 messages at a time and each delivery may wait for a disk. One delivery runs at a time, and what is
+ * added meanwhile forms the next one.
  */
 export class Inbox {
   readonly #deliver: Deliver;

@@ -1,4 +1,7 @@
-/** Encodes messages as a producer sends them, and decodes them as a broker stores them. */
+/**
+ * The message formats of RocketMQ's remoting protocol. Encodes messages as a producer sends them, and decodes them as a
+ * broker stores them.
+ */
 import zlib from 'node:zlib';
 import { ByteReader, ByteWriter } from '../../../../../base/bytes.js';
 import { ClusterError, errorText, readField } from '../../../../../base/errors.js';

@@ -9,8 +9,9 @@ import { readRoute, type TopicRoute } from './routes.js';
 const defaultPort = 9876;
 
 /**
- * Fetches topic routes from the name servers of one address. Name servers do not synchronise with each other, so one
- * may miss a topic that another one knows.
+ * Fetches the routes of topics from the RocketMQ name servers in one server address of a bridge. A route lists the
+ * brokers and queues of a topic. Name servers do not synchronise with each other, so one may miss a topic that another
+ * one knows.
  */
 export class NameServers {
   readonly #pool: ConnectionPool;

@@ -34,8 +34,9 @@ const pullResponseCodes = new Set<number>([
 ]);
 
 /**
- * Reads one queue that this member has locked. An offset is only committed when all messages before it have been
- * delivered.
+ * Reads one RocketMQ queue by long polling, and passes its messages to the bridge. `GroupMember` creates a reader for
+ * each queue that it has locked for its consumer group. An offset is only committed when all messages before it have
+ * been delivered.
  */
 export class QueueReader {
   readonly queue: Queue;

@@ -1,4 +1,7 @@
-/** Parses the routes of topics, maps keys to queues, and divides the queues among the members of a group. */
+/**
+ * Parses the routes of RocketMQ topics, which list their brokers and queues. It also maps the key of a message to a
+ * queue, so that the key keeps its order, and divides the queues among the members of a consumer group.
+ */
 import { readField } from '../../../../../base/errors.js';
 import { hashText } from '../../../../../base/hash.js';
 import type { Host } from './connection-pool.js';

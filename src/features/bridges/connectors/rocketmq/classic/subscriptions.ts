@@ -1,3 +1,4 @@
+/** Matches the messages that are pulled from RocketMQ to the subscriptions of a bridge, by topic and tag. */
 import type { ReceivedMessage } from '../../../api/bridge.js';
 import { isSystemProperty, type Stored, unpack } from './messages.js';
 import { type Queue, queueToString } from './routes.js';
@@ -59,7 +60,7 @@ export function* toReceived(
         ([, one]) => one.topic === topic && (one.tags?.includes(tag ?? '') ?? true),
       );
       for (const [route, { name }] of matching) yield { ...message, route, topic: name };
-      // The bridge counts a message without a route as filtered.
+      // `route` is the index of the subscription. The bridge counts a message with -1 as filtered.
       if (matching.length === 0) yield { ...message, route: -1, topic };
     }
   }

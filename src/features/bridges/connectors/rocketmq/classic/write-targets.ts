@@ -10,7 +10,7 @@ export interface WriteTopic {
   readonly topic: string;
   /** If true, the messages of a key wait while its broker is down. */
   readonly ordered: boolean;
-  /** The field `brokers`. */
+  /** The field `brokers`: the names of the brokers across which keys are distributed. */
   readonly brokers: readonly string[] | undefined;
 }
 
@@ -30,7 +30,11 @@ export interface TargetParts {
   readonly clientId: string;
 }
 
-/** The brokers of one forward's topic, and their health. */
+/**
+ * The RocketMQ brokers to which a bridge writes one topic, and their health. `ClassicWriter` uses it to choose the
+ * broker for the key of each message. With `ordered`, a broker that is down stays in the list, so that its keys wait
+ * instead of moving to another broker and losing their order.
+ */
 export class WriteTargets {
   readonly settings: WriteTopic;
   readonly #parts: TargetParts;
@@ -63,7 +67,10 @@ export class WriteTargets {
     return (key) => chooseBroker(key, targets);
   }
 
-  /** Refreshes the route, and tests the login at each broker. Rejects like `findRoute`. */
+  /**
+   * Refreshes the topic's route (its list of brokers), and tests the login at each broker. Rejects if no name server
+   * has ever responded.
+   */
   async check(): Promise<void> {
     const route = await this.#parts.nameServers.findRoute(this.settings.topic);
     this.#targets = await Promise.all(
