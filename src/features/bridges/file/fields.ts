@@ -49,8 +49,9 @@ export function take<G extends Group>(settings: BridgeSettings, group: G): Resol
 }
 
 /**
- * One group of fields in a bridge file. The bridge and its connector each read their own fields from it, and
- * `checkAllRead` rejects the rest.
+ * One group of fields in a bridge file, such as its top level or one item of `forwards`. The bridge and its connector,
+ * the code that speaks to the external system, each parse their own fields from it. The group records which fields were
+ * read, so that `checkAllRead` can reject the rest as unknown.
  */
 export class Fields implements BridgeSettings {
   /** Variable names that expressions in this group may use, such as the captures of a topic pattern. */

@@ -1,3 +1,8 @@
+/**
+ * Turns the definition of a bridge, from a YAML document or from a program, into a `BridgeFile`. It parses the servers,
+ * the forwards (what to send) and the subscriptions (what to receive). The remaining fields go to the connector, the
+ * code that speaks to that kind of server.
+ */
 import { optionError, withoutUndefined } from '../../../base/option-checks.js';
 import type { FailoverRules } from '../machine/failover.js';
 import type { SendRules } from '../machine/send-window.js';
@@ -24,6 +29,7 @@ interface BridgeRules {
   readonly ack: 'received' | 'stored' | 'delivered';
   /** Which node takes an event from the bus. */
   readonly intake: 'local-first' | 'oldest';
+  /** Number of parallel queues, each with its own connection. */
   readonly parts: number;
   readonly hopsMax: number;
   readonly connectTimeoutMs: number;

@@ -1,3 +1,8 @@
+/**
+ * Parses the routes of a bridge file. A route is either a forward, which selects bus events to send to the server, or a
+ * subscription, which publishes the server's messages on the bus. Both can filter a message, and map its topic and
+ * value.
+ */
 import { findJsonInSlices, parseWithinHeap } from '../../../io/nodejs/parse-within-heap.js';
 import { bytesToText } from '../../../base/text.js';
 import type { Sliced } from '../../../base/time/slices.js';
@@ -18,7 +23,7 @@ export interface Route {
   readonly value: Expression | undefined;
   /** Computes the destination topic: the remote topic for a forward, the bus topic for a subscription. */
   readonly topic: EventFunction<string>;
-  /** Fingerprint by which stored messages find this route after the bridge is edited. See route-traits.ts. */
+  /** Fingerprint of the route's fields, by which stored messages find this route after the bridge is edited. */
   readonly traits: string;
 }
 
@@ -165,8 +170,9 @@ function createRemap(filter: string, target: string): (topic: string) => string 
 }
 
 /**
- * True for a route with both `where` and `value`. It may add something to a message once and then end the loop with its
- * condition, so echo detection skips it.
+ * True for a route with both `where` and `value`. Such a route may be a deliberate loop, which changes a message once
+ * and then stops it with its condition. The bridge therefore does not drop its messages as echoes that only return to
+ * where they came from.
  */
 export function mayEndOwnLoop({ where, value }: Pick<Route, 'where' | 'value'>): boolean {
   return where !== undefined && value !== undefined;

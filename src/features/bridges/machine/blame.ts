@@ -1,6 +1,9 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
-/** Failure history of a suspect: a message that has failed in a batch of its own, with an `unclear` error. */
+/**
+ * Failure history of a suspect: a message that has failed in a batch of its own, with an error that either it or the
+ * server may have caused (`unclear`).
+ */
 export interface Suspicion {
   failures: number;
   /** Failures after another message of the forward was delivered. At `strikesMax`, the message is blamed. */
@@ -21,7 +24,10 @@ export interface BlameItem {
    */
   readonly route?: number;
   suspicion?: Suspicion;
-  /** The forward's `passes` at the last failure of this message with `needsWitness`. */
+  /**
+   * The forward's `passes` at the last failure of this message with `needsWitness`. A connector sets that flag if the
+   * server may return the same error for every message.
+   */
   passesSeen?: number;
 }
 
@@ -66,9 +72,12 @@ const badStreakMin = 3;
 const recentDeliveryMs = 5000;
 
 /**
- * Decides whether the message or the server has caused an ambiguous failure, such as HTTP 500. A message is blamed only
- * if other messages of its forward are delivered while it keeps failing. `SendWindow` reports every delivery, and each
- * failure that it has narrowed down to one message.
+ * Decides whether the message or the server has caused an ambiguous failure of a bridge, such as HTTP 500. A bad
+ * message must go to the dead letters so that it does not block its key, while a bad server must not cost any message.
+ *
+ * A message is blamed only if other messages of its forward are delivered while it keeps failing. A forward, or route,
+ * is an item of the bridge file that sends events to one destination, such as a table. A pass is one delivery.
+ * `SendWindow` reports every delivery, and each failure that it has narrowed down to one message.
  */
 export class Blame {
   readonly #routes = new Map<number | undefined, RouteRecord>();

@@ -45,8 +45,9 @@ interface Server {
 const stableMs = 5000;
 
 /**
- * State machine that selects one server from an ordered list. The driver calls `tick` after every other call, and at
- * `nextMs`.
+ * State machine that selects the server to which a bridge connects, from a list in order of preference. It fails over
+ * to a backup, and fails back once probes show that a preferred server has recovered. The driver (`ServerLinks`) does
+ * the I/O, and calls `tick` after every other call, and at `nextMs`.
  *
  * - `waiting`: not connected. When the backoff allows, it picks the first server that has not been tried in this round.
  *   A new round begins when all have failed.
@@ -129,7 +130,8 @@ export class Failover {
 
   /**
    * Records a failed attempt or a lost connection. After a stable connection, the server gets one immediate retry,
-   * unless it `isSilent` or has requested a delay (`retryAfterMs`).
+   * unless it has requested a delay (`retryAfterMs`) or `isSilent`, which means that it timed out or keeps failing its
+   * batches.
    */
   failed(nowMs: number, error: string, isSilent: boolean, retryAfterMs = 0): void {
     const server = this.#servers[this.#current];

@@ -1,3 +1,8 @@
+/**
+ * The headers with which bridges mark messages. The via, from and back headers stop a message from circling between
+ * bridges and servers forever. The route header records to which route a stored message belongs: a forward, which sends
+ * events, or a subscription, which receives them.
+ */
 import { hashText } from '../../../base/hash.js';
 
 /** Header with the id of a message. */
@@ -7,7 +12,10 @@ export const idHeader = 'scalebus-id';
  * hop count.
  */
 export const viaHeader = 'scalebus-via';
-/** Bus header that names the bridge that received the event. That bridge does not forward it. */
+/**
+ * Bus header with a hash of the name of the bridge that received the event, and of its topic. That bridge does not
+ * forward it.
+ */
 export const fromHeader = 'scalebus-from';
 /** Bus header with a hash of the server and the topic that the event came from. No bridge sends it back there. */
 export const backHeader = 'scalebus-back';
@@ -47,6 +55,7 @@ const noHops: readonly string[] = [];
 
 /** Describes how a record entered the bridge, and which route it belongs to. */
 export interface RouteMark {
+  /** `event`: from the bus. `sent`: passed to the bridge directly. `received`: from the server, in a dead letter. */
   readonly kind: 'event' | 'sent' | 'received';
   /**
    * Index among the forwards that matched the topic when the record was queued. For `received`, the index of the

@@ -10,9 +10,12 @@ interface Outage<Item> {
 const probeMs = 2000;
 
 /**
- * Tracks the messages that wait because a part of the server is down (failure kind `wait`), grouped by reason. Only one
- * message per group is retried at a time. Retrying all would use up the rate limit and the link, and starve the keys of
- * the healthy parts.
+ * Tracks the outgoing messages of a bridge that wait because a part of the server is down, such as one broker of a
+ * cluster (failure kind `wait`). `SendWindow` adds the first message of each affected key. Messages with the same
+ * failure reason form a group, called an outage.
+ *
+ * Only one message per group is retried at a time, as a probe. Retrying all would use up the rate limit and the link,
+ * and starve the keys of the healthy parts.
  */
 export class Outages<Item> {
   readonly #byName = new Map<string, Outage<Item>>();

@@ -1,6 +1,8 @@
 /**
- * Records of earlier releases identify their forward only by index. So that they survive an edit of the bridge, the
- * stored progress includes the forwards that were in effect when the waiting records were queued.
+ * A record in the queue of a bridge belongs to a forward, the item of the bridge file that selected it. Records of
+ * earlier releases identify their forward only by index. So that they survive an edit of the bridge, the progress that
+ * is stored with the queue includes the forwards that were in effect when the waiting records were queued. `traits` is
+ * the fingerprint by which a forward is recognised after an edit.
  */
 import { matchesSegments, parsePattern, type TopicPattern, topicToSegments } from '../../../base/topic.js';
 
@@ -22,7 +24,8 @@ export interface PastForwards {
 const editsMax = 32;
 
 /**
- * Records the current forwards for the sequences before `end`, and drops versions that no record from `needed` on uses.
+ * Records the current forwards for the sequences before `end`. Drops the versions that only apply to records before
+ * `needed`, the first unfinished sequence.
  */
 export function notePastForwards(
   past: readonly PastForwards[],
@@ -51,7 +54,11 @@ export function readPastForwards(
   return (sequence) => read.find(({ before }) => sequence < before)?.forwards;
 }
 
-/** Computes `RouteMark.among` for a record with this topic. */
+/**
+ * Returns the comma-separated fingerprints of the forwards that match a topic (`RouteMark.among`). For a message that
+ * was sent to the bridge directly (`isSent`) and matches none, returns the index of its forward, a colon, and all
+ * fingerprints.
+ */
 export function findAmong(forwards: readonly ForwardOutline[], topic: string, isSent: boolean): string {
   const segments = topicToSegments(topic);
   const matching = forwards.filter(({ patterns }) => patterns.some((each) => matchesSegments(each.segments, segments)));

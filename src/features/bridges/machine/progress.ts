@@ -6,7 +6,11 @@ import type { PastForwards } from './past-forwards.js';
 /** A half-open range of sequences. */
 export type Span = readonly [first: number, next: number];
 
-/** How much of a queue has been sent. */
+/**
+ * How much of a bridge's queue has been sent, so that a new sender can continue after a restart or failover. A record
+ * is finished when it was delivered or dropped. Records finish out of order, because one key can be retried while
+ * others continue.
+ */
 export interface SendProgress extends Pick<BridgeCounters, 'delivered' | 'dropped' | 'repeated'> {
   /** Every record before this sequence is finished, except those in `open`. */
   readonly position: number;
@@ -17,10 +21,11 @@ export interface SendProgress extends Pick<BridgeCounters, 'delivered' | 'droppe
   readonly cut: number;
 }
 
-/** The state that is stored with a queue. See docs/reference/formats.md. */
+/** The state that is stored with the queue of a bridge. See docs/reference/formats.md. */
 export interface Progress extends SendProgress {
   /** The id of the queue's stream. */
   readonly queue: string;
+  /** The id that distinguishes this bridge from the bridges of other clusters. */
   readonly origin: string;
   /** The node that stored this progress. */
   readonly node: string;

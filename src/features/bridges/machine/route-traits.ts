@@ -1,6 +1,7 @@
 /**
- * Fingerprints ("traits") that identify a forward or subscription across edits of its bridge. See
- * docs/decisions/0063-a-message-keeps-its-forward.md.
+ * A queued message or dead letter must find its route, the forward or subscription that it belongs to, even if the
+ * bridge file was edited meanwhile. Routes have no names, so they are identified by fingerprints ("traits") of their
+ * fields, which still partly match after an edit. See docs/decisions/0063-a-message-keeps-its-forward.md.
  */
 import { hashText } from '../../../base/hash.js';
 
@@ -41,8 +42,8 @@ export function hasSameWhere(left: string, right: string): boolean {
 }
 
 /**
- * Finds the route `before[place]` in `after`, and returns its index. Returns `undefined` if the route was removed or
- * the match is ambiguous.
+ * Finds the route `before[index]` in `after`, and returns its index there. Both lists have the fingerprints of routes.
+ * Returns `undefined` if the route was removed or the match is ambiguous.
  */
 export function followRoute(before: readonly string[], index: number, after: readonly string[]): number | undefined {
   const olds = new Map(before.entries());

@@ -28,11 +28,12 @@ export interface Rows {
 }
 
 /**
- * Writes the messages of one forward to its table, on one connection, and reads device history from it.
+ * One table of an SQL bridge, on one connection. It inserts the messages of one forward (an item of the bridge file
+ * that selects events) as rows, and reads device history from the table.
  *
- * Values are converted for the column types that were last read from the server. If the types have changed by the time
- * of the insert, the rows are converted again. Each insert is a single statement, so a caller can bisect a rejected
- * batch without writing rows twice.
+ * Values are converted to cells, the parameters of a statement, for the column types that were last read from the
+ * server. If the types have changed by the time of the insert, the rows are converted again. Each insert is a single
+ * statement, so a caller can bisect a rejected batch without writing rows twice.
  */
 export class SqlTable {
   readonly mapping: RowMapping;
@@ -108,7 +109,10 @@ export class SqlTable {
     return { cells, types };
   }
 
-  /** Writes all rows or none. `nowMs` is the wall time. */
+  /**
+   * Writes all rows or none. Resolves with the reason if the rows may be the cause of a failure, and rejects for other
+   * errors. `nowMs` is the wall time.
+   */
   async insert(items: readonly Item<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
     const refusal = await this.#insertConverted(items, nowMs, clock);
     if (refusal === undefined || items.length > 1) return refusal;

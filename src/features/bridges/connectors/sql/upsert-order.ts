@@ -16,13 +16,15 @@ const units = [
 ] as const;
 
 /**
- * Decides whether a row replaces another one with the same key, both within a batch and as SQL for the server. An older
- * row does not replace a newer one. A missing time, or a stored time in the future, is not compared, because it would
- * block all later reports.
+ * Decides whether, in the upsert of an SQL bridge, a row replaces another one with the same key. It compares their time
+ * columns, both within a batch and as SQL for the server. An older row does not replace a newer one. A missing time, or
+ * a stored time in the future, is not compared, because it would block all later reports.
  */
 export class UpsertOrder {
   readonly #isNumber: boolean;
-  /** The values that lie in the future, as open ranges. */
+  /**
+   * The values that lie in the future, as open ranges. A numeric column has one range for each unit that it may use.
+   */
   readonly #future: readonly (readonly [above: string | number, below?: number])[];
 
   constructor(type: ColumnType, dialect: Dialect, nowMs: number) {
