@@ -1,3 +1,8 @@
+/**
+ * The types with which an application decides who may connect to the MQTT broker, and what each client may do. A login
+ * is one way to check a client, such as a password file or a function. Logins are tried in order, until one admits or
+ * refuses the client.
+ */
 import type { ConnectAttempt, DeviceRef } from '../devices/api/device.js';
 import type { LoginPass } from '../devices/api/login-pass.js';
 

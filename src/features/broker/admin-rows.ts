@@ -1,4 +1,9 @@
 /**
+ * The inputs and results of the calls that administer the MQTT broker, for commands such as `scalebus client` and
+ * `scalebus retained`, and between the brokers of different nodes.
+ */
+
+/**
  * A session, as `scalebus client` shows it. For an offline client, the connection fields describe its last connection.
  */
 export interface ShownClient {
@@ -58,6 +63,7 @@ export interface MoveOrder {
   readonly count: number;
   /** The nodes to which MQTT 5 clients are redirected. */
   readonly to: readonly string[];
+  /** Whether to also disconnect clients that have a will, which is then published. */
   readonly withWills: boolean;
 }
 
@@ -69,6 +75,10 @@ export interface RebalanceRequest {
 
 /** The result of `client rebalance`. */
 export interface RebalanceReport {
+  /**
+   * Why the rebalance ended. `sticky`: too few of the disconnected clients arrived at the less loaded brokers.
+   * `unmovable`: no further client could be disconnected. `not-reconnected`: most of them have not come back yet.
+   */
   readonly outcome: 'balanced' | 'sticky' | 'unmovable' | 'not-reconnected' | 'timeout' | 'interrupted';
   readonly disconnected: number;
   /** The number of connected clients at each broker. */

@@ -34,13 +34,18 @@ export interface BrokerClientDeps {
   readonly connection: PacketConnection & Partial<Pick<BufferingConnection, 'skipTurns'>>;
   /** The CONNECT packet, without user properties. */
   readonly connect: ConnectPacket;
+  /** The user properties of the will, in packed form. */
   readonly willPairs: PackedUserProperties | undefined;
+  /** The parameters that were negotiated for this connection. */
   readonly terms: ClientTerms;
+  /** The client's identity and permissions. */
   readonly principal: Principal;
   /** Wall-clock time at which the login expires. */
   readonly untilMs: number | undefined;
   readonly clientId: string;
+  /** Charges the resources of this connection, such as memory, to its owner. */
   readonly holding: Holding;
+  /** Adds and removes the topic prefix of the client's tenant and listener, if there is one. */
   readonly mount: TopicMount | undefined;
 }
 
@@ -48,15 +53,16 @@ export interface BrokerClientDeps {
 const disconnectGraceMs = 50;
 
 /**
- * One admitted MQTT client, for the lifetime of its connection. The handshake creates it, and calls `open` with the
- * session after CONNACK.
+ * One admitted MQTT client of the broker, for the lifetime of its connection. The handshake creates it, and calls
+ * `open` with the session after CONNACK.
  *
  * It decodes each packet and dispatches it: PUBLISH and PUBREL to `IncomingMessages`, SUBSCRIBE and UNSUBSCRIBE to
- * `SubscriptionRequests`, and acknowledgements to the session or the device view. In the other direction, the session
- * calls `publish` and `release`, which encode packets for this client.
+ * `SubscriptionRequests`, and acknowledgements to the session or the device view. The device view presents the client
+ * to the device gateway, and sends it commands that bypass the session. In the other direction, the session calls
+ * `publish` and `release`, which encode packets for this client.
  *
- * A handler returns `wait` to stop reading. `proceed` resumes only when the rate limit, the incoming messages and the
- * subscription requests all allow it.
+ * A handler returns `more` to read the next packet, `wait` to pause reading, and `stop` after a disconnect. `proceed`
+ * resumes only when the rate limit, the incoming messages and the subscription requests all allow it.
  *
  * Every kind of disconnect goes through `#end`, which runs once. It sends DISCONNECT if needed, cancels the timers,
  * decides whether the will is kept, and leaves the session.
@@ -325,8 +331,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   /**
-   * Disconnects the client for the heap guard, keeping a persistent session. The socket is destroyed shortly after,
-   * because a graceful close would let the client hold the memory indefinitely.
+   * Disconnects the client for the heap guard, which keeps clients from filling the node's memory. A persistent session
+   * is kept. The socket is destroyed shortly after, because a graceful close would let the client hold the memory
+   * indefinitely.
    */
   #closeForHeap(why: string): void {
     const { willPairs, connection, context, connect } = this.#deps;
@@ -339,7 +346,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   revoke({ why, keepsSessions, late }: Revocation): void {
     if (this.#isClosed) return;
     this.#deps.context.counters.revoked += 1;
-    // The login may be newer than the change. In that case the slot of the session decides whether it ends.
+    // The login may be newer than the change. In that case the node that owns the stored session decides whether it
+    // ends.
     const mayBeNew = late?.isCheckedHere === false;
     if (!keepsSessions && !mayBeNew && this.#entry !== undefined) this.#entry.session.expiryMs = 0;
     this.#end({ code: codes.notAuthorized, why, how: 'end', dropsWill: true });
@@ -543,6 +551,7 @@ interface DisconnectOptions {
   /** The reason code for an MQTT 5 client. Undefined if the client itself ended the connection. */
   readonly code: number | undefined;
   readonly why: string;
+  /** Whether the socket is closed gracefully, destroyed, or left alone because it is closed already. */
   readonly how: 'end' | 'destroy' | 'none';
   readonly properties?: Properties;
   readonly dropsWill?: boolean;

@@ -18,14 +18,16 @@ import type { Revocation } from '../../cluster/access/revocations.js';
 import type { Traffic } from './sys/sys-values.js';
 import type { UserQuotas } from './user-quotas.js';
 
-/** The parts of the broker that each client connection uses. */
+/** The services and shared state of a node's MQTT broker that each client connection uses. */
 export interface BrokerContext {
   readonly clock: Clock;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
   readonly counters: BrokerCounters;
+  /** Histogram of the time from a message to its acknowledgement. */
   readonly acknowledgements: Latency | undefined;
   readonly traffic: Traffic;
+  /** Counts, logs and records everything that the broker drops or refuses for a client. */
   readonly reports: ClientReports;
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;
@@ -33,7 +35,7 @@ export interface BrokerContext {
   readonly gate: ClientGate;
   readonly logins: LoginQueue;
   readonly users: UserQuotas;
-  /** The mount point of the client's listener. */
+  /** The mount point of the client's listener: a prefix that is added to the client's topics. */
   readonly mountPoint?: string | undefined;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;
@@ -69,6 +71,7 @@ export interface ClientInfo {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly remote: string;
+  /** The MQTT protocol level: 3 for 3.1, 4 for 3.1.1, or 5. */
   readonly level: number;
 }
 
@@ -82,7 +85,7 @@ export interface GroupMember {
 
 /** A connected client, as the broker manages it. */
 export interface ConnectedClient extends ClientInfo {
-  /** The gate of the client's listener. */
+  /** The object that checks logins and permissions for the client's listener. */
   readonly gate: ClientGate;
   /** The URL scheme of the client's listener, such as `wss`. */
   readonly scheme: string;

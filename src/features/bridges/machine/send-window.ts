@@ -12,8 +12,8 @@ export interface SendRules extends Retry {
   /** Messages per second. May be infinite. */
   readonly rate: number;
   /**
-   * True if the connector returns `wait` in normal operation. It is then reported as an error only when the window is
-   * full, which blocks the other keys.
+   * True if the connector returns `wait` (a part of the server is down) in normal operation. It is then reported as an
+   * error only when the window is full, which blocks the other keys.
    */
   readonly isWaitingNormal?: boolean;
 }
@@ -56,16 +56,18 @@ const strikeMs = 250;
 const refusedDoublings = 4;
 
 /**
- * The in-memory part of a bridge's queue. It builds batches, preserves the order within each key, and counts the
- * outcome of each record. It does no I/O: the sender feeds it with `add`, sends the batches from `take`, and passes
- * each result to `settle`.
+ * The in-memory part of a bridge's queue of outgoing messages. It builds batches, preserves the order within each key,
+ * and counts the outcome of each record. It does no I/O: the sender feeds it with `add`, sends the batches from `take`,
+ * and passes each result to `settle`.
  *
- * An unfinished message is ready, in flight, held, or on its way to the dead letters. A failed message is held until
- * its retry, and later messages of its key are held behind it, while other keys continue.
+ * A message is finished when it was delivered or dropped. Until then it is ready, in flight, held, or on its way to the
+ * dead letters. A failed message is held until its retry, and later messages of its key are held behind it, while other
+ * keys continue.
  *
- * After an `unclear` failure, the batch is bisected until one message fails alone. The next batch is then a witness: a
- * single message of another key in the same forward. Its result helps `Blame` to decide whether the message or the
- * server is the cause.
+ * After an `unclear` failure, which either a message or the server may have caused, the batch is bisected until one
+ * message fails alone. The next batch is then a witness: a single message of another key in the same forward (`route`),
+ * the item of the bridge file that selected it. Its result helps `Blame` to decide which is the cause. A failure with
+ * `needsWitness` likewise drops a message only after another one of its forward was delivered.
  *
  * Every sequence before `#position` is finished, in `#items`, or in `#unread`. So each record counts as exactly one of
  * delivered, dropped, waiting and in flight.
@@ -79,8 +81,9 @@ export class SendWindow<Item extends WindowItem> {
   readonly #unread: [first: number, next: number][];
   readonly #batchesInFlight = new Set<readonly Item[]>();
   /**
-   * The blocked keys, each with its messages in order and the time of its retry. `isSuspect` means that a delivery in
-   * the same forward brings the retry forward.
+   * The blocked keys, each with its messages in order and the time of its retry. That time is `Infinity` while the key
+   * waits for an outage to end, and `-Infinity` once it is released. `isSuspect` means that a delivery in the same
+   * forward brings the retry forward.
    */
   readonly #held = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
   /** Contains the first message of each key that is held indefinitely after a `wait` failure. */

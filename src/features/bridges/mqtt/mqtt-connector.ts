@@ -5,7 +5,11 @@ import { MqttLink } from './mqtt-link.js';
 import { LinkHistory } from './mqtt-outbox.js';
 import { type MqttSettings, readMqttSettings, selectRetained } from './mqtt-settings.js';
 
-/** Connector for a remote MQTT broker. */
+/**
+ * The bridge connector for a remote MQTT broker. Besides the main connection, it opens short ones with separate client
+ * ids: probes, which check whether a preferred server is back, and tests. It also removes the persistent session on a
+ * backup server that the bridge has left, which would otherwise keep collecting messages.
+ */
 export const mqttConnector: BridgeEnd = { configure };
 
 /** Session expiry of a probe in MQTT 5, in case the probe never removes its session. */
@@ -34,7 +38,10 @@ function configure(plan: BridgePlan): BridgeConnector {
   return { ...connector, endSession: (left, active, context) => client.endSession(left, active, context) };
 }
 
-/** State of one part of the bridge that outlives a connection. */
+/**
+ * State that outlives a connection, for one part of the bridge. A part is one of its parallel queues, with its own
+ * connection.
+ */
 interface Part {
   readonly history: LinkHistory;
   /** Consecutive times that the active link was lost while `endSession` tested whether two servers are one cluster. */

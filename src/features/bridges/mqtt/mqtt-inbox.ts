@@ -12,7 +12,11 @@ interface Arrival extends ReceivedMessage, Pick<PublishPacket, 'qos' | 'packetId
 const messagesMax = 10_000;
 const bytesMax = 32 * 1024 * 1024;
 
-/** Buffers the messages that one connection has received, until the bridge takes them. */
+/**
+ * Buffers the messages that one connection of an MQTT bridge has received from the remote broker, until the bridge
+ * takes them. Each message gets as its `route` the index of the first matching subscription, or -1 if it is not to be
+ * published. The inbox also builds the filters for SUBSCRIBE.
+ */
 export class MqttInbox {
   readonly #subscriptions: MqttSettings['subscriptions'];
   readonly #filters: readonly string[];

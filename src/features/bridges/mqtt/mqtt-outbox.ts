@@ -25,8 +25,9 @@ export class LinkHistory {
   /** Number of messages that the server has accepted. */
   passes = 0;
   /**
-   * Messages that made the server close the connection even when sent alone. The value is `passes` at that close, until
-   * the failure has been reported.
+   * Messages that made the server close the connection even when sent alone. The value is `passes` at that close: while
+   * that number is unchanged, the message is refused without being sent. It becomes `reported` once the bridge has that
+   * failure.
    */
   readonly closers: WeakMap<BridgeMessage, number | 'reported'> = new WeakMap();
 }
@@ -61,7 +62,11 @@ const verdicts: ReadonlyMap<number, Verdict> = new Map([
 const closingReason =
   'the server closes the connection at this message: it may be too large, or its topic is not allowed';
 
-/** The outgoing batches of one connection. */
+/**
+ * Publishes the outgoing batches on one connection of an MQTT bridge, and collects the server's acknowledgements. A
+ * batch resolves with its failures once every message is confirmed or refused. With `needsWitness` in a failure, the
+ * bridge gives up on the message only if others succeed, because the server might refuse all of them.
+ */
 export class MqttOutbox {
   readonly #settings: MqttSettings;
   readonly #history: LinkHistory;
