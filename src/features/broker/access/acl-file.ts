@@ -1,3 +1,8 @@
+/**
+ * Parses the broker's ACL file, which says on which topics each client may publish and subscribe, and turns it into the
+ * permissions of one client. It also compares two versions of the file, so that a reload can end the stored wills and
+ * sessions that are no longer allowed.
+ */
 import type { BrokerRights } from '../access.js';
 import { type EmqxRule, emqxRulesOf, isEmqxAcl, readEmqxAcl } from './emqx-acl.js';
 import { lineError, readLines } from './file-lines.js';
@@ -8,7 +13,7 @@ import type { SessionTest } from '../cluster/revoked-sessions.js';
 export interface AclFile {
   /** Rules by user. The key `undefined` has the rules for clients without a user. */
   readonly users: ReadonlyMap<string | undefined, readonly TopicRule[]>;
-  /** Rules for every client, with `%c` and `%u`. */
+  /** Rules for every client, in which `%c` stands for the client id and `%u` for the user. */
   readonly patterns: readonly TopicRule[];
   /** The rules of an EMQX file, for which `users` and `patterns` are empty. */
   readonly emqx?: readonly EmqxRule[];

@@ -1,3 +1,10 @@
+/**
+ * The results of authenticating an MQTT client.
+ *
+ * A _login_ is one authentication method: a built-in one, or a _hook_ that the application supplies. An admitted client
+ * gets a `Principal`, whose _grants_ are the functions that decide each of its actions. A _pass_ is extra information
+ * from a device's login for the device gateway, such as that the device may only request its secret.
+ */
 import { always, deviceGrants, type Grants } from '../../../cluster/access/grants.js';
 import type { Principal } from '../../../cluster/access/principal.js';
 import type { ConnectAttempt } from '../../devices/api/device.js';
@@ -9,11 +16,11 @@ import type { AuthorizerPermissions } from './authorizer-permissions.js';
 export interface Admitted extends Pick<BrokerGrant, 'user' | 'untilMs'> {
   readonly kind: 'admitted';
   readonly principal: Principal;
-  /** Set if an authorizer decides the permissions of the principal. */
+  /** Set if an authorizer, which is an external service, decides the permissions of the principal. */
   readonly asked?: AuthorizerPermissions;
 }
 
-/** The gate's decision about a client. */
+/** The final decision of `ClientGate` about a client. */
 export type Verdict = Admitted | Extract<BrokerAdmission, { readonly kind: 'refused' }>;
 
 /** An application hook or a built-in login. A built-in login may return a complete principal. */
@@ -35,7 +42,10 @@ export function findPass(principal: Principal): LoginPass | undefined {
   return passes.get(principal);
 }
 
-/** Converts the result of a hook to grants. An omitted function allows everything. */
+/**
+ * Converts the permission functions that a hook has returned to grants. An omitted function allows everything. `speak`
+ * is the permission to act for a device, and `take-over` to take it over from another connection.
+ */
 export function admissionToGrants({ mayPublish, maySubscribe, mayRead, allows }: BrokerGrant): Grants {
   if ((mayPublish ?? maySubscribe ?? mayRead ?? allows) === undefined) return allGrants;
   const { speak, 'take-over': takeOver } = deviceGrants(allows, mayPublish ?? always);

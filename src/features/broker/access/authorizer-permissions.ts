@@ -149,6 +149,10 @@ export class AuthorizerPermissions {
     return true;
   }
 
+  /**
+   * A topic is readable if an allowed filter matches it, and unreadable if only denied filters do. Otherwise the ACL
+   * file decides.
+   */
   #mayRead(topic: string): boolean {
     let isDenied = false;
     let isIgnored = false;
@@ -165,6 +169,7 @@ export class AuthorizerPermissions {
 /** Maximum number of concurrent authorizer requests per client. */
 const concurrentRequestsMax = 8;
 
+/** The key of a subscription's decision. `#` stands for no group. */
 function keyOf({ filter, group = '#' }: Pick<SubscribeAttempt, 'filter' | 'group'>): string {
   return `${group}/${filter}`;
 }

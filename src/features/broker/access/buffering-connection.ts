@@ -1,3 +1,9 @@
+/**
+ * The broker handles a packet synchronously, but some packets must wait first. The _throttle_ delays them for the
+ * login's rate limit, or until the client's tenant gets its next time slice of the CPU. The _authorizer_ is an external
+ * service that must first decide on their topics. This file holds packets back for both, so that `BrokerClient` sees
+ * only packets that it can handle immediately.
+ */
 import { takeoverDeliveriesMax } from '../../../cluster/bus/tenant-turns.js';
 import type { MqttLevel } from '../../../io/mqtt/machine/packets.js';
 import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
@@ -10,6 +16,7 @@ import type { TopicMount } from '../topic-mount.js';
 
 export interface BufferingConnectionDeps {
   readonly connection: PacketConnection;
+  /** Fetches the authorizer's decisions. Undefined if the client has no authorizer. */
   readonly asked: AuthorizerPermissions | undefined;
   readonly throttle: MessageThrottle | undefined;
   readonly level: MqttLevel;
@@ -25,7 +32,7 @@ export interface BufferingConnectionDeps {
   readonly mount?: TopicMount | undefined;
 }
 
-/** The client behind an `BufferingConnection`. */
+/** The client behind a `BufferingConnection`. */
 export interface BufferedClient {
   readonly handlers: PacketHandlers;
   readonly subscriptions: () => Iterable<SubscribeAttempt>;
@@ -37,8 +44,11 @@ export interface BufferedClient {
 
 interface HeldPacket {
   readonly bytes: Uint8Array;
+  /** True if `bytes` is only the start of a packet above the size limit. */
   readonly isLarge: boolean;
+  /** True once the throttle has been charged for the packet. */
   isCounted: boolean;
+  /** True once the authorizer's decisions for the packet have been requested, or if it needs none. */
   isPrepared: boolean;
 }
 
@@ -133,8 +143,8 @@ export class BufferingConnection implements PacketConnection {
   }
 
   /**
-   * Passes on packets that wait only for their tenant's time slice. A stopping broker needs no limit on them, because
-   * it has nobody left to be fair to.
+   * Passes on packets that wait only for their tenant's time slice, because the connection is about to end. On a
+   * takeover their number is limited. A stopping broker needs no limit, because it has no other tenants left to serve.
    */
   skipTurns(cause: 'takeover' | 'stop'): void {
     this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
@@ -182,6 +192,7 @@ export class BufferingConnection implements PacketConnection {
     return this.#held.length < heldMax && this.#heldBytes < heldBytesMax;
   }
 
+  /** Stops for good, and reports each buffered PUBLISH (packet type 3) as dropped. */
   #stop(): void {
     this.#state = 'over';
     this.#deps.throttle?.cancelWait();
@@ -221,6 +232,10 @@ export class BufferingConnection implements PacketConnection {
     this.#settle();
   }
 
+  /**
+   * After `finish`, calls its callback once the buffer is empty. Drops the buffer first if the throttle would delay it
+   * for too long.
+   */
   #settle(): void {
     const onDone = this.#onDone;
     if (onDone !== undefined && this.#deps.throttle?.isFarBehind === true) return this.#dropBuffered();

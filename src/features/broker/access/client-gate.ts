@@ -1,3 +1,9 @@
+/**
+ * A _gate_ decides who may connect to one listener of the MQTT broker, and with which permissions. A _login_ is one
+ * authentication method, such as a password file or a _hook_ of the application. An _authorizer_ is an external service
+ * that decides on each topic. The result for an admitted client is a `Principal`, which holds its permissions and is
+ * _revoked_ when its user's password or permissions change.
+ */
 import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
 import { hashText } from '../../../base/hash.js';
 import { LimitedLog } from '../../../base/limited-log.js';
@@ -152,6 +158,7 @@ export class ClientGate {
       : denyList.deniesBeforeLogin(attempt);
   }
 
+  /** Runs a credential check under the limit for failed attempts. */
   #guard<Result>(attempt: ConnectAttempt, check: () => Promise<Result>): Promise<Result | ThrottledLogin> {
     const { guesses, mayBeToken, findsSecretsByUser = false } = this.#deps;
     if (guesses === undefined) return check();
@@ -175,6 +182,10 @@ export class ClientGate {
     return this.#complete(admission, attempt, this.revocations.afterHook(admission.user ?? attempt.user ?? '', since));
   }
 
+  /**
+   * Turns the result of a login into the verdict. `since` is `revocations.count` from before the login began, so that a
+   * revocation during the check is noticed.
+   */
   #complete(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, since: number): Verdict {
     if (admission.kind === 'refused') return admission;
     const { clientId, remote, user: claimed } = attempt;

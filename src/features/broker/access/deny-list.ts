@@ -32,12 +32,16 @@ export interface DeniedClient extends ClientNames {
   readonly remote: string;
 }
 
-/** The revocation for a client that is put on the list. Its slot ends the session if the list bans it. */
+/**
+ * The revocation that disconnects a client that is put on the list. It preserves the session, which is ended separately
+ * if `DenyList.bans` is true for the client.
+ */
 export const denied: Revocation = { why: 'it is on the deny list', keepsSessions: true };
 
 /**
- * The clients that may not connect, as a last-write-wins map. Lists that have merged the same records are equal,
- * regardless of their order.
+ * The MQTT clients that may not connect, which operators name with `scalebus client deny`. Each broker has a replica,
+ * and `SharedDenyList` exchanges their records. The list is a last-write-wins map, so lists that have merged the same
+ * records are equal, regardless of their order.
  */
 export class DenyList {
   readonly #clock: Pick<Clock, 'wallMs'>;
@@ -86,8 +90,8 @@ export class DenyList {
   }
 
   /**
-   * Whether a permanent entry matches the client id or the user. Address entries do not ban a session, because a whole
-   * fleet can share one address.
+   * Whether the client is _banned_, which also deletes its session: an entry without an end matches its client id or
+   * its user. Address entries do not ban, because a whole fleet can share one address.
    */
   bans(client: DeniedClient): boolean {
     return this.#matches(
@@ -138,6 +142,10 @@ export class DenyList {
     return keys;
   }
 
+  /**
+   * Whether a record for which `counts` is true matches the client. A single address is a range with 0 free bits, so
+   * its key ends in `/0`.
+   */
   #matches(client: DeniedClient, counts: (record: DenyRecord | undefined) => boolean): boolean {
     const { clientId, user, remote } = client;
     const has = (key: string): boolean => counts(this.#records.get(key));

@@ -1,3 +1,8 @@
+/**
+ * Reads the ACL file of the EMQX broker, so that users who migrate from it can keep their file. Each entry is an Erlang
+ * term such as `{allow, {username, "ann"}, publish, ["room/#"]}.`, and is converted to a test for the client and to
+ * `TopicRule`s.
+ */
 import { errorText } from '../../../base/errors.js';
 import { findIpRange, findRemoteIp, isInRange } from '../../../base/ip-range.js';
 import { type Pattern, toPattern } from '../../../expression/patterns.js';

@@ -21,9 +21,12 @@ const stepsPerSlice = 200;
 const stepsPerClose = 20;
 
 /**
- * Applies each change of device labels from the next message on. A member of a shared subscription that may no longer
- * read its device would take messages from the others, so it loses that filter. It is also disconnected, because MQTT
- * has no other way to notify it.
+ * Keeps the broker's deliveries in line with device labels. A login may be limited to the devices with certain labels,
+ * so a changed label changes which topics its clients may read. This function clears the broker's routing cache on each
+ * change, which therefore applies from the next message on.
+ *
+ * A member of a shared subscription that may no longer read its device would take messages from the others, so it loses
+ * that filter. It is also disconnected, because MQTT has no other way to notify it.
  */
 export function followLabelChanges(
   { access, clock }: { readonly access: Pick<Access, 'labels'>; readonly clock: Clock },

@@ -8,7 +8,9 @@ import type { Authorizer, AuthorizerDecision } from './authorizer-permissions.js
 import { brokerMetrics } from '../broker-metrics.js';
 
 /**
- * Creates an authorizer that calls an HTTP service. Request and response have the fields that services for EMQX use.
+ * Creates an authorizer that calls an HTTP service to decide whether an MQTT client may publish on a topic or subscribe
+ * to a filter. Request and response have the fields that such services use for the EMQX broker. The result `ignore`
+ * leaves the decision to the ACL file.
  */
 export async function openHttpAuthorizer(options: AuthorizerOptions, deps: LoginDeps): Promise<Authorizer> {
   const { url, timeoutMs, cacheMs, cacheMax } = options;

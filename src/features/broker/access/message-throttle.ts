@@ -27,14 +27,22 @@ const freePingMs = 500;
 const closedWaitMsMax = 30_000;
 
 /**
- * Decides when a client's next packet may pass, according to `messagesPerSecondMax` and the time slice of its tenant. A
- * packet waits before it is processed, because a client could escape a pause afterwards by reconnecting.
+ * Decides when the next packet of an MQTT client may be processed. `BufferingConnection` holds the packet meanwhile.
+ * There are two limits:
+ * - The quota `messagesPerSecondMax`, which all clients of one login share.
+ * - Fair scheduling between tenants. Each tenant may cause a limited number of deliveries in one time slice, also
+ *   called its _turn_, and must then wait for the next one.
+ *
+ * A packet waits before it is processed, because a client could escape a pause afterwards by reconnecting.
  */
 export class MessageThrottle {
   readonly #deps: ThrottleDeps;
   /** The current wait. `pass` is set only when waiting for the tenant's time slice. */
   #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly pass?: () => void } | undefined;
-  /** Up to this many deliveries in a time slice, packets pass even though their tenant has used it up. */
+  /**
+   * Packets pass even though their tenant has used up its time slice, until that slice has this many deliveries. It is
+   * 0 unless `skipTurns` was called.
+   */
   #skippedDeliveriesMax = 0;
   /** Number of short pauses that were skipped since the last real one. */
   #pausesOwed = 0;
@@ -76,8 +84,8 @@ export class MessageThrottle {
   admit(packet: Uint8Array, onDue: () => void): boolean {
     const { holding, tenant } = this.#deps;
     const type = (packet[0] ?? 0) >> 4;
-    // A tenant's subscriptions and pings count too, because they could also delay others. Acknowledgements (4 to 7) and
-    // DISCONNECT are free.
+    // A PUBLISH (type 3) always counts. A tenant's subscriptions and pings count too, because they could also delay
+    // others. Acknowledgements (4 to 7) and DISCONNECT (14) are free.
     const isCounted = type === 3 || (tenant !== undefined && type > 7 && type !== 14);
     const waitMs = isCounted ? holding.usage.spendMessage(holding.payer) : 0;
     if (waitMs === 0) return type !== 3 || this.#takeTurn(onDue);

@@ -24,8 +24,12 @@ export interface GatePlan extends Pick<LoginDeps, 'node' | 'onStop'> {
 }
 
 /**
- * Creates one gate per listener, in the same order. A login, file or service that several of them use is opened once.
+ * Creates a _gate_ for each listener of a starting broker, in the same order. A gate checks the logins and permissions
+ * of one listener's clients. A login method, ACL file or authorizer service that several listeners use is opened once.
  * Rejects with `invalid-options`.
+ *
+ * `findBroker` returns `undefined` until the broker exists. A later change of an ACL file uses it to disconnect the
+ * affected clients.
  */
 export async function openGates(
   { node, settings, counters, onStop }: GatePlan,

@@ -1,9 +1,13 @@
 import { findTenant, readLoginName, toOwnName } from '../../../base/tenant-names.js';
 
 /**
- * Decides who may use a client id or the group name of a shared subscription. A name that matches a user's pattern is
- * reserved for the users with such a pattern. Other names are free, unless the key `*` restricts them to its patterns.
- * Each tenant has its own namespace, so a reservation excludes only users of the same tenant.
+ * Implements the broker options `clientIds` and `sharedGroups`, which keep a user from taking over the client id of
+ * another, or from joining another's shared subscription. Each maps users to name patterns, such as
+ * `{ boilers: ['boiler-*'] }`.
+ *
+ * A name that matches a user's pattern is reserved for the users with such a pattern. Other names are free, unless the
+ * key `*` restricts them to its patterns. Each tenant has its own namespace, so a reservation excludes only users of
+ * the same tenant.
  */
 export class OwnedNames {
   readonly #byUser: ReadonlyMap<string, readonly string[]>;

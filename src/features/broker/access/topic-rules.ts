@@ -1,3 +1,7 @@
+/**
+ * Evaluates the ACL of an MQTT client: an ordered list of rules, each of which allows or denies a topic filter. ACL
+ * files, JWT claims, HTTP login services and SQL tables are all converted to these rules.
+ */
 import { readField } from '../../../base/errors.js';
 import { levelsCover, levelsOverlap, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerRights } from '../access.js';
@@ -6,6 +10,7 @@ import type { BrokerRights } from '../access.js';
 export interface TopicRule {
   readonly allows: boolean;
   readonly action: 'publish' | 'subscribe' | 'all';
+  /** The filter, split at its slashes. */
   readonly levels: readonly string[];
   /**
    * How an EMQX rule matches a subscription's filter. `whole`: the rule must cover all its topics. `exact`: the filters
@@ -43,6 +48,10 @@ export function rulesToPermissions(rules: () => readonly TopicRule[]): Required<
   };
 }
 
+/**
+ * What is being checked: publishing on a topic, subscribing to a filter, joining a shared subscription, or receiving
+ * one message (`read`).
+ */
 type Use = 'publish' | 'subscribe' | 'share' | 'read';
 
 function applies({ allows, match, levels: own }: TopicRule, use: Use, levels: readonly string[]): boolean {

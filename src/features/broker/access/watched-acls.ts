@@ -17,7 +17,10 @@ export interface AclDeps {
   readonly files: WatchedFiles;
   /** Returns `undefined` at first, because the files are read before the broker exists. */
   readonly findBroker: () => Broker | undefined;
-  /** All gates of the broker, each with the path of its ACL file if it has one and no authorizer. */
+  /**
+   * The gate of each listener, which checks its logins and permissions, with the path of its ACL file. The path is
+   * undefined if the listener has no such file, or has an authorizer.
+   */
   readonly gates: ReadonlyMap<ClientGate, string | undefined>;
 }
 
@@ -26,7 +29,8 @@ export type AclPermissions = (client: ClientNames) => Required<BrokerRights>;
 
 /**
  * Loads the ACL files of a broker and watches them for changes. Clients whose rules have changed are disconnected,
- * because their subscriptions and wills were granted under the old rules.
+ * because their subscriptions and wills were granted under the old rules. Stored wills and persistent sessions that the
+ * new rules forbid are ended.
  */
 export class WatchedAcls {
   readonly #deps: AclDeps;

@@ -6,8 +6,9 @@ import { handshakeRotationMs, handshakesReadMax } from '../../../io/transport/th
 import type { LoginQueue, PendingLogin } from './login-queue.js';
 
 /**
- * Handshakes started per rotation. It is below the number that the TLS layer advances, because otherwise they would
- * pile up there and share its time until all of them time out.
+ * Handshakes started per rotation, which is the short interval at which the TLS layer swaps the sockets that it reads.
+ * It is below the number that the TLS layer reads at a time, because otherwise handshakes would pile up there and share
+ * its time until all of them time out.
  */
 const passesPerRotation = handshakesReadMax - 2;
 const crowdedCheckMs = 20;
@@ -15,8 +16,9 @@ const crowdedCheckMs = 20;
 const helloBytesMax = 16_384;
 
 /**
- * Delays connections before their TLS handshake while the TLS layer or the login queue is overloaded, so that no
- * handshake is wasted on a client that would time out.
+ * Creates the step of a broker's listener that comes just before TLS. It delays connections while the TLS layer or the
+ * login queue is overloaded, as when a whole fleet reconnects, so that no handshake is wasted on a client that would
+ * time out. `pass` hands a connection on to TLS.
  *
  * A handshake does not count against the concurrency limit of logins, because a small device needs seconds for it. The
  * listener closes a connection that waits too long.

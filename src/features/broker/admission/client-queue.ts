@@ -1,12 +1,13 @@
 import { OverloadQueue } from '../../../base/collections/overload-queue.js';
 import { remoteToSource } from '../../../base/ip-range.js';
 
-/** Number of waiting clients per address in the first queue. Further ones go to the second. */
+/** Number of waiting clients per address that go to `#light`. Further ones go to `#heavy`. */
 const lightClientsPerSourceMax = 4;
 
 /**
- * Clients that wait for admission. It alternates between two adaptive LIFO queues, so that one address with very many
- * clients cannot starve the others.
+ * MQTT clients that wait for their login or TLS handshake. It alternates between two queues, so that one address with
+ * very many clients cannot starve the others. Each queue is an adaptive LIFO: it serves the oldest client first, but
+ * under overload the newest, which has not timed out yet.
  */
 export class ClientQueue<Client extends { readonly remote: string }> {
   readonly #light = new OverloadQueue<Client>();

@@ -1,3 +1,9 @@
+/**
+ * Keeps the MQTT broker working when a whole fleet reconnects. If all clients were authenticated concurrently, they
+ * would all time out and try again. A _login_ here is the work for one CONNECT, from authentication until its session
+ * is open, and a _permit_ allows one login to run. A login is _overdue_ when it has run for twice the target duration
+ * of `LoginLimit`.
+ */
 import type { Clock } from '../../../base/clock.js';
 import { standingMs } from '../../../base/collections/overload-queue.js';
 import { Alarm } from '../../../base/time/alarm.js';

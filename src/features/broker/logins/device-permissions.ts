@@ -12,7 +12,10 @@ import type { Login } from '../access/admitted.js';
 import { matchesWildcardParts } from '../access/owned-names.js';
 import type { LoginDeps } from './login-deps.js';
 
-/** The topic permissions and the pass that the login of a device adds to its admission. */
+/**
+ * The topic permissions of a device that has logged in. `pass` has further information from the login for the device
+ * gateway, such as how to find the device's children.
+ */
 export interface DeviceGrant extends Required<BrokerRights> {
   readonly pass: LoginPass | undefined;
 }
@@ -26,8 +29,12 @@ const loggedMax = 10_000;
 const loggedLengthMax = 70;
 
 /**
- * Computes the permissions of devices that have logged in with a secret from the directory. Refusals are written to the
- * device's log.
+ * Decides which MQTT topics a device may use after it has logged in with a secret from the device directory, so that it
+ * cannot act as another device. A device is named `product/id`, and owns the topics below that name. A device protocol
+ * with other topics says which device owns each of them (`TopicOwners`). A _parent_ device may also carry the messages
+ * of its _children_.
+ *
+ * Refusals are written to the device's log.
  */
 export class DevicePermissions {
   readonly #node: HostNode;
@@ -61,7 +68,7 @@ export class DevicePermissions {
 
   /**
    * Returns the permissions of a device. They cover the topics below its name, the topics that the protocol maps to it
-   * or its children, and those that `shared` allows.
+   * or its children, and those that `shared` allows, which are topics that all devices use.
    */
   of(device: string, pass: LoginPass | undefined, shared?: Required<BrokerRights>): DeviceGrant {
     const [owners, own] = [this.#ownersOf(device), toOwnName(device)];

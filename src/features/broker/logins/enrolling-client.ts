@@ -1,9 +1,13 @@
+/**
+ * Supports provisioning, which the code calls _enrolling_: a new device logs in with a secret that its whole product
+ * shares, and requests a secret of its own. Until it has one, it may use only two topics.
+ */
 import { Principal, type PrincipalInfo } from '../../../cluster/access/principal.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 import type { LoginPass } from '../../devices/api/login-pass.js';
 import { type Admitted, attachPass } from '../access/admitted.js';
 
-/** The request and response topics of a client that may only request a secret. */
+/** The topics on which an enrolling client publishes its request (`ask`) and receives its secret (`answer`). */
 export interface EnrolTopics {
   readonly ask: string;
   readonly answer: string;
@@ -16,7 +20,7 @@ export function enrolTopicsOf(user: string): EnrolTopics {
 
 /**
  * Admits a client that may only request a secret. It has no permission for a session, so it cannot take over the client
- * id or the stored messages of another client.
+ * id or the stored messages of another client. The connection ends at `pass.untilMs`.
  */
 export function admitEnrolling(
   info: Omit<PrincipalInfo, 'grants'>,

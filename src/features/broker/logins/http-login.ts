@@ -9,8 +9,9 @@ import { type HttpResponse, HttpClient, urlToRequest } from '../../../io/http-cl
 import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
 /**
- * Authenticates each client with an HTTP service. Request and response have the fields that authentication services for
- * EMQX use.
+ * Creates the broker's login method `http`, which authenticates each MQTT client with an HTTP service. Request and
+ * response have the fields that authentication services use for the EMQX broker. The result `ignore` passes the client
+ * on to the next login method.
  */
 export async function createHttpLogin(login: HttpLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { url, timeoutMs } = login;

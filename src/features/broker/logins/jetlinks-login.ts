@@ -11,8 +11,9 @@ import { devicesOf, loadDevices } from '../../devices/api/directory.js';
 const clockErrorMsMax = 300_000;
 
 /**
- * The MQTT login of JetLinks devices. The credentials name no product, so the device is looked up in each product with
- * `login: jetlinks`.
+ * Creates the broker's login method `jetlinks`, with which devices that were built for the JetLinks IoT platform
+ * connect unchanged. The client id is the device's id, and the password is a signature made with its secret
+ * `secureKey`. The credentials name no product, so the device is looked up in each product with `login: jetlinks`.
  */
 export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
   const products = productsOf(node);
@@ -26,7 +27,8 @@ export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
     const known = names.filter((_name, index) => entries[index]?.secretNames?.includes('secureKey') === true);
     const { host } = await loadDevices(node);
     for (const product of known) {
-      // An open product would admit a device without calling the check, so the result of the check is recorded.
+      // A product that requires no secret would admit a device without calling the check, so the result of the check is
+      // recorded.
       const proof = { isGiven: false };
       const verdict = await host.login(
         { product, id },

@@ -22,8 +22,9 @@ import { timeToDate } from '../../../base/date-text.js';
 import { majorityMs } from '../../../base/time/cautious-time.js';
 
 /**
- * Admits clients whose password is a valid token. A token that is signed with another key is passed to the next login,
- * so that keys can be rotated.
+ * Creates the broker's login method `jwt`, which admits MQTT clients whose password is a valid JSON Web Token. The
+ * token's claims give the user, the end of the connection and optionally an ACL. A token that is signed with another
+ * key is passed to the next login method, so that keys can be rotated.
  */
 export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { issuer, audience, userClaim, clientIdClaim } = login;

@@ -6,6 +6,7 @@ import type { HostParts } from '../../../host/host-parts.js';
 import type { Revocation } from '../../../cluster/access/revocations.js';
 import type { DeviceProtocol } from '../../devices/api/device.js';
 
+/** What the broker provides to its _logins_, the authentication methods in its option `logins`, when it opens them. */
 export interface LoginDeps {
   readonly parts: HostParts;
   readonly node: HostNode;
@@ -15,7 +16,8 @@ export interface LoginDeps {
   /** Ends the clients and sessions of a user whose password or permissions have changed. */
   readonly revoke: (user: string, revocation: Revocation) => void;
   /**
-   * Registers a test for the user names of a login that has a list of users. Such a name is never treated as a token.
+   * Registers a test for the user names of a login that has a list of users. Such a name may be logged, whereas an
+   * unknown name could be a device's access token.
    */
   readonly addUsers?: ((has: (user: string) => boolean) => void) | undefined;
   /** Registers a function that is called when the broker stops. */

@@ -20,8 +20,9 @@ import { withProvisioning } from '../../devices/api/provisioning.js';
 import { followLabels } from '../../devices/api/follow-labels.js';
 
 /**
- * Creates the hook for one entry of the option `logins`. `kinds` lists the kinds of all logins of its listener. Rejects
- * with `invalid-options`.
+ * Creates the function for one entry of the broker's option `logins`, which lists its authentication methods. That
+ * function admits a client, refuses it, or returns `nextLogin` if it does not know the client. `kinds` lists the kinds
+ * of all logins of its listener. Rejects with `invalid-options`.
  */
 export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: readonly string[]): Promise<Login> {
   const { parts, onStop, revoke } = deps;
@@ -52,6 +53,7 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
   return byAccount(parts.access, passwordsOf(deps.node));
 }
 
+/** The login `accounts`, which checks the key or password of a cluster account. A tenant with a `phase` is blocked. */
 function byAccount(access: Access, passwords: Passwords): Login {
   return ({ user = '', password = emptyBytes }) => {
     const key = access.keyOf(user);

@@ -55,8 +55,8 @@ let lastBcrypt: Promise<unknown> = Promise.resolve();
 let waiting = 0;
 const waitingMax = 100;
 /**
- * Cached bcrypt results, by an HMAC of hash and password. The limit on wrong secrets does not count a repeated one, so
- * a repeat must not cost another check.
+ * Cached bcrypt results, by an HMAC of hash and password. The limit on failed logins does not count a wrong password
+ * that is repeated, so a repeat must not cost another check.
  */
 const bcryptChecks = new BoundedMap<string, Promise<boolean>>(10_000);
 let cacheHmacKey: Uint8Array | undefined;

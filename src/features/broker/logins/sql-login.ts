@@ -18,7 +18,11 @@ interface Database {
   readonly mark: (number: number) => string;
 }
 
-/** Admits the users of a table. Rejects with `invalid-options` if the driver is not installed. */
+/**
+ * Creates the broker's login method `sql`, which checks the password of an MQTT client against the row that the
+ * operator's query selects. A client without a row is passed to the next login method. An optional second query selects
+ * the client's topic rules. Rejects with `invalid-options` if the database driver is not installed.
+ */
 export async function createSqlLogin(login: SqlLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { run, mark } = await openDatabase(login, deps);
   const select = async (query: string, { clientId, user = '' }: ClientNames): Promise<readonly unknown[]> => {

@@ -1,3 +1,8 @@
+/**
+ * Authenticates the MQTT devices of _tenants_, which are customers that share the cluster and see nothing of each
+ * other. The device directory checks the secret as for any device. This file then builds a `Principal` that is confined
+ * to the tenant, and that is revoked when either the device's secret or the tenant is.
+ */
 import type { Access } from '../../../cluster/access/api.js';
 import { Principal } from '../../../cluster/access/principal.js';
 import { firstRevoked, type Revocations } from '../../../cluster/access/revocations.js';
@@ -19,8 +24,8 @@ export interface TenantDeviceDeps {
 }
 
 /**
- * Extends the login `devices` to the devices of tenants. Their user name is their cluster-wide name, which includes the
- * tenant.
+ * Extends the broker's login method `devices` to the devices of tenants. Their user name is their cluster-wide name,
+ * which includes the tenant. All other clients go to `login`.
  */
 export function withTenantDevices(login: Login, authenticate: Authenticate, deps: TenantDeviceDeps): Login {
   return async (attempt) => {
@@ -46,7 +51,7 @@ export async function admitTenantDevice(
 ): Promise<Verdict> {
   const tenant = access.findTenant(name);
   if (tenant === undefined) return badCredentials;
-  // This must precede `check`, which may register the device.
+  // A tenant with a `phase` is blocked. This test must precede `check`, which may register the device.
   if (tenant.phase !== undefined) return { kind: 'refused', reason: 'not-authorized' };
   const [since, tenantRevoked] = [revocations.count, access.signalOfTenant(name)];
   const admission = await check();

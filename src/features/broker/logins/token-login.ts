@@ -19,9 +19,13 @@ export const tokenKinds: readonly string[] = ['thingsboard', 'device-tokens'];
 const provisionTopics = { ask: '/provision/request', answer: '/provision/response' };
 
 /**
- * Creates the logins `thingsboard` and `device-tokens`. Both accept the same tokens, so each grants the permissions of
- * all `kinds` that the listener has. A ThingsBoard device without a token uses the user name `provision`, or that
- * client id and no user name.
+ * Creates the broker's login methods `thingsboard` and `device-tokens`, in which a device sends its access token as the
+ * user name, without a password. `thingsboard` grants the topics of the ThingsBoard platform, and `device-tokens` the
+ * device's own topics. Both accept the same tokens, so each grants the permissions of all `kinds` that the listener
+ * has.
+ *
+ * A ThingsBoard device without a token uses the user name `provision`, or that client id and no user name. It may then
+ * only request a token.
  */
 export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly string[]): Login {
   const [isThingsBoard, givesOwnTopics] = [kinds.includes('thingsboard'), kinds.includes('device-tokens')];
@@ -73,7 +77,9 @@ function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): L
     // on to the next login when they exceed the limit.
     const names = certificate?.authorized === true ? certificate.names : undefined;
     const account = names === undefined ? '' : `certificate ${names[0] ?? ''}`;
-    // The broker limits wrong passwords, but does not know that this user name is a secret.
+    // The broker limits wrong passwords, but does not know that this user name is a secret, so the limit is applied
+    // here. `isRight` returns `undefined` for a result that says nothing about the token, and `held` is the result
+    // while the limit is exceeded.
     return guessesOf(node).guard({ way: 'mqtt', remote, account, client: clientId, secret }, check, {
       isRight: ({ kind }) =>
         kind === 'admitted' || (kind === 'next' && names?.includes(user) !== true ? false : undefined),
