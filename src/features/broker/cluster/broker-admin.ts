@@ -11,8 +11,9 @@ import { responseToCode } from './slot-outbox.js';
 import { readSorted } from './sorted-lists.js';
 
 /**
- * Administrative operations on the clients and retained messages of the whole cluster. Each method may fail with
- * `unavailable`.
+ * Administrative operations on the clients and retained messages of the whole cluster, behind the commands
+ * `scalebus client` and `scalebus retained`. The data is partitioned over the brokers by client id or topic, so each
+ * method sends requests to the owners, and may fail with `unavailable`.
  */
 export class BrokerAdmin {
   readonly #cluster: BrokerCluster;
@@ -61,7 +62,7 @@ export class BrokerAdmin {
     return all.map((client) => described.get(client.clientId) ?? client);
   }
 
-  /** Disconnects a client. Returns false if it has no session. */
+  /** Disconnects a client, and with `endsSession` also deletes its session. Returns false if it has no session. */
   async kick(clientId: string, endsSession: boolean): Promise<boolean> {
     const code = responseToCode(await this.#cluster.request(clientId, { kind: 'kick', clientId, endsSession }));
     if (code >= 0x80) throw noResponseError();

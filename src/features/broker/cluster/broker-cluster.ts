@@ -57,19 +57,23 @@ export interface BrokerClusterDeps {
   readonly otherNodes: OtherNodes;
 }
 
-/** A notice about one connection. */
+/** A notice, which is a message from a slot to a broker, about one connection of that broker. */
 export type ConnectionNotice = Extract<Notice, { readonly connection: string }>;
 
 /** Callbacks from `BrokerCluster` into the rest of the broker. */
 export interface ClusterHandlers {
   readonly chooseMember: SlotHost['chooseMember'];
+  /** Runs a job: work that a slot has stored so that it survives a failover, such as publishing a will. */
   runJob(job: JobRecord): Promise<void>;
   onNotice(notice: ConnectionNotice): void;
   connectionsOf(slot: number): readonly ConnectionRef[];
   /** Called when the slot has no record of this connection's client. */
   onUnknown(connection: string): void;
   describe(client: ClientSummary): ClientSummary;
-  /** Resolves when this node's `offline` events have arrived. See `ClientEvents.whenArrived`. */
+  /**
+   * Resolves when the `offline` events that this node has published so far have reached the nodes of their subscribers,
+   * or after a short timeout.
+   */
   whenEventsArrived(): Promise<unknown>;
 }
 
@@ -91,10 +95,14 @@ export class BrokerCluster {
   readonly peers: BrokerPeers;
   readonly outbox: SlotOutbox;
   readonly notices: NodeNotices;
+  /** Tracks absent nodes that may have sessions of this node's slots. */
   readonly missing: MissingNodes;
+  /** Backpressure: the topics whose messages must not be acknowledged now, because some node cannot queue them. */
   readonly held: HeldTopics;
   readonly revoked: RevokedSessions;
+  /** Waits until the will of a client's previous connection is published. */
   readonly wills: EffectWaits;
+  /** Waits until the QoS 2 messages that a client's slot has stored are published. */
   readonly receipts: EffectWaits;
   readonly retainedWrites: RetainedWrites;
   readonly allSlots: readonly number[];
@@ -160,7 +168,7 @@ export class BrokerCluster {
       slots: () => this.#slots.served(),
     });
     peers.start();
-    // Placement names the owner of a key, so each slot needs one.
+    // Placement, which assigns slots to nodes, reports owners only by key. So find one key that hashes to each slot.
     const keys = new Map<number, string>();
     for (let key = 0; keys.size < limits.slots; key += 1) keys.set(this.slotOf(String(key)), String(key));
     const findOwner = (slot: number): string | undefined => placement.explain('mqtt', keys.get(slot) ?? '').owner;
@@ -336,6 +344,7 @@ export class BrokerCluster {
     return !this.isReady || isSecondReplicaMissing || this.#checks.size === this.allSlots.length;
   }
 
+  /** Returns the longer delay until the next tick if there is nothing to do, or else `undefined`. */
   #rest(): number | undefined {
     const isIdle = this.outbox.isEmpty && this.held.isIdle && this.revoked.isIdle;
     this.#hasRested = isIdle && this.#slots.dueMs > this.#deps.clock.wallMs() + restMs;

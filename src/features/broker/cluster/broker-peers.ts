@@ -22,7 +22,11 @@ export type BrokerLinks = Pick<Links, 'self' | 'findLink' | 'serve'>;
 /** Handles a request from a node. It MUST NOT reject. */
 export type ServePeer = (request: PeerRequest, node: string) => Promise<PeerReply>;
 
-/** Sends and receives requests between the brokers of a cluster, including this one. */
+/**
+ * The request-response transport between the MQTT brokers of a cluster. It carries the commands for sessions and
+ * retained messages, among others, over the RSocket link between two nodes. A request to this node itself is served
+ * directly, without encoding.
+ */
 export class BrokerPeers {
   readonly self: string;
   /** The other broker nodes, each with the address that it advertises to clients. */

@@ -16,8 +16,9 @@ export interface DirectTopicsDeps {
 }
 
 /**
- * Recognizes direct messages, which go to a single client. `{parent}/p2p/{clientId}` looks like an ordinary topic, so a
- * direct message is reported if subscribers miss it.
+ * Recognizes direct messages, which go to a single client and to no subscribers. Their topic is `$p2p/{clientId}/…` or,
+ * with the option `p2p`, `{parent}/p2p/{clientId}`. The second form looks like an ordinary topic and may be used by
+ * accident, so such a message is reported as `hidden` if its topic has subscribers or it has the retain flag.
  */
 export class DirectTopics {
   readonly #deps: DirectTopicsDeps;
@@ -56,7 +57,8 @@ export class DirectTopics {
     const busTopic = findBusTopic(topic);
     if (busTopic === undefined) return false;
     const { subscriptions, nodes } = bus.explain(busTopic);
-    // Ignore the intake group, which every broker has. For other nodes, it can only be recognized by its pattern.
+    // Ignore bus groups, because every broker has one that receives all messages of programs. On other nodes, that
+    // subscription can only be recognized by its pattern.
     return (
       subscriptions.some(({ group }) => group === undefined) ||
       nodes.some(({ because }) => because.some((pattern) => !mqttPatterns.includes(pattern)))

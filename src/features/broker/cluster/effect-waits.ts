@@ -5,7 +5,8 @@ import type { BrokerPeers } from './broker-peers.js';
 import { responseToCode } from './slot-outbox.js';
 
 /**
- * Work that the slot of a client id finishes after its response:
+ * Work that the slot of a client id finishes after it has responded to a command. The slot is the partition of the
+ * cluster's sessions that contains this id, and any node may own it.
  * - `wills`: closing the previous connection and publishing its will. A new connection waits for that (MQTT 5, 3.1.4).
  * - `receipts`: publishing the client's QoS 2 messages. A PUBREC may wait for that.
  */
@@ -28,8 +29,9 @@ interface Wait {
 }
 
 /**
- * Waits for an effect of a slot by polling its owner. The owner cannot delay its response instead, because the commands
- * of the effect may be queued behind that request.
+ * Lets the node of a connection delay a CONNACK or PUBREC until an `Effect` is done, by polling the owner of the
+ * client's slot. The owner cannot delay its response instead, because the commands of the effect may be queued behind
+ * that request.
  */
 export class EffectWaits {
   readonly #deps: EffectWaitsDeps;

@@ -8,7 +8,10 @@ import type { HeldRequest } from '../machine/slot/commands.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import type { BrokerPeers } from './broker-peers.js';
 
-/** The backpressure that one broker announces: the filters and the quota owners that it applies to. */
+/**
+ * The backpressure that one broker announces. It applies to all messages if `isCrowded`, and otherwise to those that
+ * match `filters` and come from one of `owners`. Undefined `owners` means every publisher.
+ */
 type Hold = Omit<HeldRequest, 'kind'>;
 
 export interface HeldTopicsDeps {
@@ -17,7 +20,7 @@ export interface HeldTopicsDeps {
   readonly peers: BrokerPeers;
   readonly users?: SlotHost['users'];
   readonly limits: SessionLimits;
-  /** See `MissingNodes.isCrowded`. */
+  /** Whether a slot of this node buffers messages for sessions on absent nodes, and that buffer is full. */
   readonly isCrowded: () => boolean;
   /** Whether replication is on. */
   readonly isStrict: () => boolean;
@@ -31,9 +34,13 @@ const leaseMs = 5000;
 const filtersMax = 256;
 
 /**
- * Cluster-wide backpressure. Each broker announces the messages for which its slots have no capacity, and all brokers
- * then stop acknowledging those. The slot could refuse a message itself, but other nodes would have stored it by then,
- * and would get it again with each retry.
+ * Cluster-wide backpressure for persistent sessions. Their queues are stored in _slots_, which are partitions of the
+ * sessions, each owned by one broker. When a broker is short of heap or storage for these queues, it announces a _hold_
+ * with their filters, and all brokers then stop acknowledging matching messages. A _quota owner_ is the user or tenant
+ * that is charged for a client.
+ *
+ * The slot could refuse a message itself, but other nodes would have stored it by then, and would get it again with
+ * each retry.
  */
 export class HeldTopics {
   readonly #deps: HeldTopicsDeps;
@@ -41,6 +48,7 @@ export class HeldTopics {
   readonly #holds = new Map<string, Hold & { readonly untilMs: number }>();
   /** The hold that this node announced last. */
   #own = noHold;
+  /** How much of this node's heap the queues used at the last review. `light` needs no backpressure. */
   #state: QueueState = 'light';
   #renewAtMs = 0;
   #hasFullStore = false;

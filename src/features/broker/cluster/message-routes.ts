@@ -32,8 +32,15 @@ export interface MessageRoutesDeps {
 }
 
 /**
- * Sends a new message to all its destinations: the bus, the slots with persistent subscribers, the slot that retains
- * it, and shared subscriptions. A direct message goes only to its client.
+ * Sends a new MQTT message to all its destinations: the bus, the slots with persistent subscribers, the slot that
+ * retains it, and shared subscriptions. A direct message, whose topic names one client, goes only to that client.
+ *
+ * A _slot_ is a partition of the cluster's sessions and retained messages, owned by one broker. A message comes from a
+ * client (`publish`), from application code on the bus (`takeFromBus`), or from a _job_ (`runJob`). A job is work that
+ * a slot has stored, such as a will or an acknowledged QoS 2 message. It may run again after a failover, so its
+ * `Serial` is passed along for deduplication.
+ *
+ * The `Outcome` of a message is the reason code for its acknowledgement, or a promise of it.
  */
 export class MessageRoutes {
   readonly #deps: MessageRoutesDeps;
@@ -95,6 +102,7 @@ export class MessageRoutes {
     this.#deps.log.warn(text, { topic, code: `0x${code.toString(16)}`, ...(publisher ? { clientId: publisher } : {}) });
   }
 
+  /** Routes a message. `job` is undefined if a client waits for the outcome, and `willId` is set for a will. */
   #route(message: Message, job: Serial | undefined, willId: string | undefined): Outcome {
     const recipient = this.#deps.direct.findRecipient(message);
     if (recipient !== undefined) return this.#toClient(recipient, message, job);
@@ -133,8 +141,9 @@ export class MessageRoutes {
   }
 
   /**
-   * Routes a message to shared subscriptions that became known while it was being stored. A slot retains messages for
-   * missing sessions only until they are back, and their shared subscriptions are known here when it confirms.
+   * Routes a message to shared subscriptions that became known while it was being stored. A slot buffers messages for
+   * the sessions of absent nodes only until those nodes are back, and this node knows their shared subscriptions by the
+   * time that the slot confirms. `served` are the shared subscriptions that already have the message.
    */
   async #toLateGroups(message: Message, served: readonly SharedGroup[], stored: Promise<number>): Promise<number> {
     const { cluster, shared } = this.#deps;
@@ -179,8 +188,8 @@ export class MessageRoutes {
 }
 
 /**
- * How long a job waits for a sink. It is long because a job that left the sink's queue would be overtaken by later
- * ones.
+ * How long a job waits for a sink, that is, a stream, rule or bridge that must get its message. It is long because a
+ * job that left the sink's queue would be overtaken by later ones.
  */
 const jobWaitMs = 3_600_000;
 const none: readonly never[] = [];

@@ -20,8 +20,12 @@ export interface MissingNodesDeps {
 }
 
 /**
- * Tracks which brokers have left and returned, and warns the operator while slots of this node may be missing records
- * that are only on absent nodes.
+ * Tracks which brokers have left and returned, and warns the operator while sessions may be missing because of that.
+ *
+ * Sessions and retained messages are partitioned into _slots_. Without strict replication, this node may take a slot
+ * over while all nodes with its latest records are absent. The slot then has a _gap_: it buffers messages for the
+ * sessions that it cannot know, up to `missingQueueMax`, until those nodes return. `OwnedSlots` calls `findAbsence`
+ * when it loads a slot, and `report` on each tick.
  */
 export class MissingNodes {
   /**
@@ -83,7 +87,10 @@ export class MissingNodes {
     }
   }
 
-  /** How long a broker has been in the cluster without interruption. Returns 0 if it is absent. */
+  /**
+   * How long a broker has been in the cluster without interruption. Returns 0 if it is absent. `node` may be the
+   * placeholder `unknownSeeds`, which stands for the configured seed nodes that this node has not met.
+   */
   findPresentMs(node: string): number {
     const now = this.#deps.clock.now();
     if (node === unknownSeeds) return this.#findMetMs(now);
@@ -92,7 +99,7 @@ export class MissingNodes {
 
   /**
    * Returns the nodes that may have more records of a slot that this node has just taken, or `undefined` if there are
-   * none.
+   * none. `waitsUntil` is the wall time until which clients wait for those nodes, or 0 if they do not wait.
    */
   findAbsence(role: PlacedRole, slot: number): Absence | undefined {
     // A strict slot gets an owner only with all its records.

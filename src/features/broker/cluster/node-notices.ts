@@ -6,6 +6,7 @@ import { type BrokerPeers, requestBytes, sizeOf } from './broker-peers.js';
 export interface NodeNoticesDeps {
   readonly clock: Clock;
   readonly peers: BrokerPeers;
+  /** Identifies this run of the broker. Receivers detect a resent request by its source and number. */
   readonly source: string;
   readonly onNotice: (notice: Notice) => void;
   /** Called when a message that no slot stores is dropped, because the queue for its node is full. */
@@ -21,7 +22,9 @@ interface NodeQueue {
 }
 
 /**
- * Delivers notices from slots to brokers exactly once and in order, as long as the receiving broker is in the cluster.
+ * Delivers notices to brokers exactly once and in order, as long as the receiving broker is in the cluster. A _notice_
+ * is a one-way message from the node that stores a session to another broker, such as a packet to send to a client or
+ * an order to disconnect it. A `direct` notice carries an MQTT message that is stored nowhere.
  */
 export class NodeNotices {
   readonly #deps: NodeNoticesDeps;
@@ -33,7 +36,10 @@ export class NodeNotices {
     this.#deps = deps;
   }
 
-  /** Queues a notice for a node. A notice for this node is delivered synchronously. */
+  /**
+   * Queues a notice for a node. A notice for this node is delivered synchronously. `onEnd` gets false if the node is
+   * not a broker, leaves first, or has a full queue.
+   */
   send(node: string, notice: Notice, onEnd?: (hasArrived: boolean) => void): void {
     const { peers, onNotice, onDropped } = this.#deps;
     if (!peers.others.has(node)) {

@@ -4,9 +4,10 @@ import { nextTurn } from '../../../base/time/waiting.js';
 import type { BrokerPeers } from './broker-peers.js';
 
 /**
- * Orders a client's `offline` event before its next `online` event. They come from the nodes of the old and the new
- * connection, so the owner of the client id checks with the old node that its events have arrived. It does so only if
- * the client reconnects immediately, so a plain disconnect costs no request.
+ * Orders a client's `offline` event on the bus before its next `online` event, so that subscribers do not end up seeing
+ * a connected client as offline. The two events come from the nodes of the old and the new connection. So the node that
+ * stores the client's session, on which this class runs, checks with the old node that its events have arrived. It does
+ * so only if the client reconnects immediately, so a plain disconnect costs no request.
  */
 export class OfflineEvents {
   readonly #clock: Clock;
@@ -56,5 +57,5 @@ export class OfflineEvents {
  */
 export const offlineMsMax = 1000;
 
-/** Number of disconnects to remember. It is more than the slots of one node see in `offlineMsMax`. */
+/** Number of disconnects to remember. It is more than one node records in `offlineMsMax`. */
 const closedMax = 20_000;

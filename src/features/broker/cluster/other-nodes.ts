@@ -5,11 +5,16 @@ import { countNamedNodes } from '../../../host/named-nodes.js';
 import { watchLostNodes } from '../../../state/registry/api/lost-nodes.js';
 import { registry } from '../../../state/registry/feature.js';
 
-/** What a broker's node knows about absent nodes. */
+/**
+ * What a broker's node knows about absent nodes. The broker uses it to decide whether MQTT sessions may still be stored
+ * on a node that is down, and so whether to wait for that node.
+ */
 export interface OtherNodes {
-  /** True if this node has a data directory, and sees fewer members than its options name. */
+  /** True if this node has a data directory, and sees fewer members than its options `seeds` or `nodes` name. */
   hasMissingSeeds(): boolean;
-  /** Calls `changed` on each change with all nodes that an operator has declared lost. */
+  /**
+   * Calls `changed` on each change with all nodes that an operator has declared lost for good, with `scalebus lose`.
+   */
   watchLost(changed: (lost: ReadonlySet<string>) => void): Unlisten;
 }
 

@@ -23,6 +23,7 @@ async function joinLater(left: Outcome, right: Outcome, senderRetries: boolean):
   return senderRetries && first === codes.busy ? first : joinCodes(first, await right);
 }
 
+/** `busy` wins, then a refusal (0x80 and above), then `success`, and last `noSubscribers`. */
 function joinCodes(left: number, right: number): number {
   if (left === codes.busy || right === codes.busy) return codes.busy;
   return left >= 0x80 || right >= 0x80 ? Math.max(left, right) : Math.min(left, right);

@@ -1,3 +1,14 @@
+/**
+ * Runs this node's share of the cluster's MQTT sessions and retained messages.
+ *
+ * Client ids and topics are hashed into _slots_. _Placement_ assigns each slot to one owner, replicates its records,
+ * and gives the owner a lease to write them. Brokers send _commands_ to a slot. Besides changed records, a command can
+ * have two kinds of _effects_: a _notice_ is a message to a broker, such as a packet for a client, and a _job_ is
+ * stored work, such as publishing a will.
+ *
+ * The _route_ of a slot lists the filters that it needs messages for. A slot has a _gap_ while nodes with some of its
+ * records are absent, and a _sweep_ removes its expired messages.
+ */
 import { must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -440,6 +451,10 @@ export class OwnedSlots {
     return false;
   }
 
+  /**
+   * Sends a new route to all brokers. The first one after a load is announced as `moved`, which makes each broker fetch
+   * it and report its connections.
+   */
   async #announce(owned: OwnedSlot, route: SlotRoute, isFirst: boolean): Promise<void> {
     await this.#deps.notices.sendToAll(isFirst ? { kind: 'moved', slot: owned.index } : { kind: 'route', route });
     if (owned.route === route) owned.knownRoute = route;

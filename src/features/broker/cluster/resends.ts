@@ -10,8 +10,12 @@ import type { ResolvedBrokerLimits } from '../options.js';
 import type { Outcome } from './outcome.js';
 
 /**
- * With `confirm: handled`, decides for how long a failed message is resent. The broker cannot know whether a failure is
- * transient: a handler may throw because its disk is full, or because it can never read this message.
+ * Decides for how long a failed MQTT message is resent. With the broker option `confirm: handled`, a message is
+ * acknowledged only when its handlers on the bus have succeeded. The outcome `codes.busy` withholds the
+ * acknowledgement, so that the client sends the message again.
+ *
+ * The broker cannot know whether a failure is transient: a handler may throw because its disk is full, or because it
+ * can never read this message. So it has the message resent for `resendMaxMs`, and then gives up.
  */
 export class Resends {
   readonly #clock: Clock;

@@ -7,7 +7,11 @@ import { filtersOverlap, matchesFilter } from '../../../io/mqtt/machine/topic-fi
 import type { BrokerCluster } from './broker-cluster.js';
 import { readSorted } from './sorted-lists.js';
 
-/** Fetches the retained messages for a filter from their slots, a few pages at a time. */
+/**
+ * Fetches the retained messages that match a filter, for a new subscription or for an operator. They are partitioned by
+ * topic into _slots_, each owned by one broker. A filter with wildcards may match in any slot, so the reader first
+ * probes which slots may have matches, and then reads a few pages at a time.
+ */
 export class RetainedReader {
   /** Retained messages below `$SYS`, by topic. They are local to each node. */
   readonly local: Map<string, Message> = new Map();
@@ -110,7 +114,10 @@ export class RetainedReader {
     return response.slots;
   }
 
-  /** Decodes a page, and omits messages that have expired or were replaced after `since`. */
+  /**
+   * Decodes a page, and omits messages that have expired or were replaced after `since`, a value of `#replacedCount`.
+   * With `Infinity`, replaced messages are included.
+   */
   *#decodeCurrent(page: readonly Uint8Array[], since: number): Generator<Message, void> {
     for (const bytes of page) {
       const message = this.#cluster.toMessage(bytes, 'a retained message');

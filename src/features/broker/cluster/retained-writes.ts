@@ -6,9 +6,10 @@ import type { BrokerPeers } from './broker-peers.js';
 import { responseToCode } from './slot-outbox.js';
 
 /**
- * Tracks retained messages that are published but not yet stored. A message reaches current subscribers immediately,
- * and its slot later. A new subscriber could miss it on both paths, so it reads a slot only after all brokers have
- * stored their earlier messages.
+ * Ensures that a new subscriber does not miss a retained message that is published but not yet stored. Such a message
+ * reaches the current subscribers immediately, and only later its _slot_, the partition of the retained messages that
+ * stores its topic. A client that subscribes in between would get it on neither path. So `RetainedReader` reads a slot
+ * only after all brokers have stored their earlier messages (`whenStored`).
  */
 export class RetainedWrites {
   readonly #clock: Clock;

@@ -25,8 +25,10 @@ type CheckedClient = Pick<SlotClient, 'clientId' | 'record' | 'session'>;
 export type SessionTest = (session: SessionInfo) => boolean;
 
 /**
- * Applies the revocations of the last minute to the slots of this node: it ends the affected sessions, wills and
- * delayed messages.
+ * Ends the stored sessions, wills and delayed messages of clients that have lost their access, even while they are
+ * offline. A _revocation_ is such a loss: a removed user, a changed password or ACL, or an entry on the deny list. This
+ * class remembers the revocations of the last minute, and `OwnedSlots` applies them to this node's _slots_, the
+ * partitions of the sessions that it owns.
  *
  * Every broker learns of a revocation independently, so none is sent between brokers. A slot that moves during that
  * minute is checked by its next owner.
@@ -81,7 +83,10 @@ export class RevokedSessions {
     this.#onChange();
   }
 
-  /** Revokes the sessions, or only the delayed wills, of a verified user or of the sessions that match a test. */
+  /**
+   * Revokes the sessions, or only the delayed wills, of a verified user or of the sessions that match a test. `late` is
+   * set if the change was made some time ago, so that logins since then can be spared.
+   */
   add(what: 'session' | 'will', target: string | SessionTest, late?: LateChange): void {
     const nowMs = this.#clock.wallMs();
     this.#marks[what].add(target, nowMs, late);
@@ -101,7 +106,10 @@ export class RevokedSessions {
     this.#marks.will.forgetBefore(nowMs - retentionMs);
   }
 
-  /** Ends all revoked sessions, wills and delayed messages of a slot. */
+  /**
+   * Ends all revoked sessions, wills and delayed messages of a slot. A connected client is spared until `closeGraceMs`
+   * after its revocation.
+   */
   sweep({ clients, delayed }: Pick<BrokerSlot, 'clients' | 'delayed'>): void {
     if (this.isEmpty) return;
     const { session, will } = this.#marks;

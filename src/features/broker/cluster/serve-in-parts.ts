@@ -1,3 +1,8 @@
+/**
+ * Keeps a long request from another broker from blocking the event loop. The request has numbered commands for several
+ * _slots_, which are the partitions of the MQTT sessions that this node owns. `OwnedSlots` applies them in _parts_, one
+ * per turn of the event loop. The reply confirms only the slots that have stored every part.
+ */
 import type { SlotResponse, CommandsRequest, PeerReply } from '../machine/slot/commands.js';
 
 /** The result of applying as many commands of a request as fit into one turn of the event loop. */

@@ -5,8 +5,9 @@ import type { ResolvedBrokerLimits } from '../options.js';
 export interface SessionReplication {
   readonly copies: 1 | 2 | 3;
   /**
-   * If true, a slot never has two owners. The sides of a partition cannot merge sessions without loss: packet
-   * identifiers get mixed, and one of two retained messages is dropped.
+   * If true, a session or retained topic never has two owners, and is unavailable without a majority. Otherwise both
+   * sides of a partition serve it, and cannot merge it without loss: packet identifiers get mixed, and one of two
+   * retained messages is dropped.
    */
   readonly strict: boolean;
 }

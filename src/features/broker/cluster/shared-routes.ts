@@ -19,7 +19,14 @@ export interface SharedRoutesDeps {
   readonly reports: ClientReports;
 }
 
-/** Delivers a message to one member of a shared subscription. The publisher's node chooses the member. */
+/**
+ * Delivers a message to one member of an MQTT shared subscription (`$share/{group}/{filter}`), whose members may be on
+ * any node. The publisher's node chooses the member. The parameter `shared` is that whole filter string.
+ *
+ * At QoS 1 or 2, a member with a persistent session gets the message through its _slot_, the partition of the sessions
+ * that stores its queue. Otherwise the message goes straight to the node of the member's connection. Above QoS 0,
+ * another member is tried if that node cannot be reached.
+ */
 export class SharedRoutes {
   readonly #deps: SharedRoutesDeps;
   readonly #view: MemberView;
@@ -48,8 +55,8 @@ export class SharedRoutes {
   }
 
   /**
-   * Routes the message of a job. Above QoS 0, the choice of the member is deterministic, so that a repeated job reaches
-   * the same one.
+   * Routes the message of a job, which is stored work such as a will, and may run again after a failover. Above QoS 0,
+   * the choice of the member is deterministic, so that a repeated job reaches the same one.
    */
   routeJob(group: SharedGroup, message: Message, job: Serial): Outcome {
     if (message.qos === 0) return this.route(group.text, message, []);
@@ -57,7 +64,7 @@ export class SharedRoutes {
     return member === undefined ? codes.noSubscribers : this.give(member.clientId, group.text, message, job);
   }
 
-  /** Sends a message to a member that is not in `tried`. */
+  /** Sends a message to a member whose client id is not in `tried`. */
   route(shared: string, message: Message, tried: readonly string[]): Outcome {
     const { cluster, sessions, reports } = this.#deps;
     const member = this.choose(shared, message, tried);
@@ -91,7 +98,7 @@ export class SharedRoutes {
     );
   }
 
-  /** Sends a message through the slot of a member. */
+  /** Sends a message through the slot of a member. `serial` identifies the job that sends it, if any. */
   async give(clientId: string, shared: string, message: Message, serial: Serial | undefined): Promise<number> {
     const { cluster } = this.#deps;
     const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared };

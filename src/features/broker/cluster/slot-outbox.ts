@@ -1,3 +1,8 @@
+/**
+ * The cluster's MQTT sessions and retained messages are partitioned into _slots_, each owned by one broker. A broker
+ * changes them only by sending _commands_, such as `subscribe` or `publish`, and all of those go through this outbox. A
+ * slot _confirms_ a command once its changes are stored.
+ */
 import { must } from '../../../base/assert.js';
 import { after, type Clock } from '../../../base/clock.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
@@ -95,7 +100,8 @@ export class SlotOutbox {
 
   /**
    * Sends a command to one or more slots. If they do not confirm it in time, the response is `codes.busy`, and the
-   * command may still arrive. `check` and the commands of jobs have no deadline, because no client waits for them.
+   * command may still arrive. There is no deadline for `check`, or for the commands of jobs (stored work such as a
+   * will), because no client waits for them.
    */
   post(slots: readonly number[], command: Command, onResponse?: (response: SlotResponse) => void): void {
     this.#post(slots, command, onResponse, false);
@@ -307,6 +313,7 @@ function combine({ command, answer: known }: PostedCommand, next: SlotResponse):
   return known.code === codes.success || known.code === codes.busy ? known : next;
 }
 
+/** Calls the callback of a command, unless it has been called already. */
 function response(posted: PostedCommand, value: SlotResponse): void {
   const { onAnswer } = posted;
   posted.onAnswer = undefined;

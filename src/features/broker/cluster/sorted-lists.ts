@@ -2,7 +2,10 @@ import { mergePages, type SortedPage } from '../../../base/collections/sorted-pa
 import type { SlotResponse, ListRequest } from '../machine/slot/commands.js';
 import type { BrokerCluster } from './broker-cluster.js';
 
-/** A list whose items are spread over all slots. */
+/**
+ * A list for operators, of either all MQTT sessions or the retained messages of a filter. Its items are spread by hash
+ * over _slots_, each owned by one broker, so a sorted page must be merged from all brokers.
+ */
 export interface SortedList<T> {
   readonly request: ListRequest;
   readonly keyOf: (item: T) => string;

@@ -14,8 +14,12 @@ const cachedTopicLengthMax = 256;
 const cachedSubscriptionsMax = 4;
 
 /**
- * Index of the stored subscriptions of all slots of a node. A session or slot ends in one step, so its filters stop
- * matching immediately, and are removed from the tree later, in time slices.
+ * Finds the persistent sessions that must queue a published message. It is one filter tree over the subscriptions in
+ * all _slots_ that this node owns, so that a topic is matched once and not once per slot. A slot is a partition of the
+ * cluster's sessions.
+ *
+ * A session can end, or a slot move away, with very many filters in one step. Those filters stop matching immediately,
+ * and are removed from the tree later, in time slices.
  */
 export class StoredSubscribers {
   readonly #tree = new FilterTree<StoredSubscriber>();
