@@ -1,3 +1,8 @@
+/**
+ * The state of an MQTT message on its way to one subscriber. A _stored_ session is a persistent one. Its queue is kept
+ * in a _slot_, a replicated partition of the cluster's sessions, which orders the deliveries by increasing numbers
+ * called _stamps_.
+ */
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 
@@ -39,7 +44,7 @@ export interface DeliveryOptions {
   readonly shared: string | undefined;
 }
 
-/** A message as a slot stores it. */
+/** The encoded form in which the cluster stores a message for persistent sessions, with its id. */
 export interface StoredMessage {
   readonly id: string;
   readonly bytes: Uint8Array;

@@ -1,9 +1,12 @@
 import type { Delivery } from './delivery.js';
 
 /**
- * Holds a retained message at QoS 0 back while an earlier one of the same topic is in the session's queue. Otherwise
- * the subscriber would end up with the older value, such as the will of a device that is online again. Only the latest
- * message is held behind each queued one.
+ * Preserves the order of retained messages for one `Session`. A message at QoS 0 normally bypasses the session's queue,
+ * and could overtake a queued one of the same topic. The subscriber would then end up with the older value, such as the
+ * will of a device that is online again.
+ *
+ * So a retained message at QoS 0 is held back until the queued one has left the queue. Only the latest message is held
+ * behind each queued one, and `onReplaced` gets those that it displaces.
  */
 export class HeldChanges {
   /** The last queued retained message of each topic. */

@@ -12,12 +12,13 @@ const queueingMs = 500;
 const baseMsMax = 3000;
 
 /**
- * Adaptive limit of concurrent logins. By Little's law, the limit is the login rate times the target duration, wherever
- * in the cluster the logins queue.
+ * Computes how many MQTT clients `LoginQueue` lets log in concurrently: enough to keep the cluster busy when a fleet
+ * reconnects, but few enough that each login finishes in time. By Little's law, the limit is the login rate times the
+ * target duration, wherever in the cluster the logins queue.
  *
  * As in TCP's BBR, the target starts from twice a base duration that does not depend on concurrency, such as the round
- * trip to an authentication server. The limit therefore doubles in each period until something is saturated, and then
- * follows the rate.
+ * trip to an authentication server. The limit therefore doubles in each measurement period until something is
+ * saturated, and then follows the rate.
  */
 export class LoginLimit {
   #limit = initialLimit;
@@ -31,7 +32,7 @@ export class LoginLimit {
     return this.#limit;
   }
 
-  /** Twice the target duration of a login. */
+  /** Twice the target duration. A login that runs for longer counts as overdue. */
   get overdueMs(): number {
     return 2 * this.#targetMs;
   }

@@ -1,6 +1,6 @@
 /**
- * The load of the brokers that receive the moved clients. `unknown` means that one runs an earlier release, which does
- * not report it.
+ * The load of the brokers that receive the moved clients. `free` means that they keep up, and `queued` that logins wait
+ * there. `unknown` means that one runs an earlier release, which does not report its load.
  */
 export type Pressure = 'free' | 'queued' | 'unknown';
 
@@ -21,7 +21,8 @@ const feedbackMs = 5000;
 const stepMsMax = 500;
 
 /**
- * Paces the disconnects of clients that are moved. The rate grows slowly while the other brokers keep up, and
+ * Paces the moving of MQTT clients to other nodes, before a node stops or in a rebalance. A client is moved by
+ * disconnecting it, so that it reconnects elsewhere. The rate grows slowly while the other brokers keep up, and
  * disconnects pause while logins queue there.
  */
 export class MovePace {

@@ -18,8 +18,12 @@ export interface RemoteSessionEffects {
 }
 
 /**
- * The proxy of a stored session on the node of its connection. The slot decides what is sent at QoS 1 and 2. This class
- * forwards each packet once, and relays the acknowledgements.
+ * The proxy of a persistent MQTT session on the node of its connection. The session itself, with its queue, is stored
+ * in a _slot_: a partition of the cluster's sessions, which any node may own. The slot decides what is sent at QoS 1
+ * and 2, and sends each packet here as a `SendNotice`.
+ *
+ * This class forwards each packet to the client once, and relays the acknowledgements. It detects duplicates by
+ * `place`, a number that increases with each message of the session.
  */
 export class RemoteSession implements ClientSession {
   readonly clientId: string;
@@ -85,9 +89,13 @@ export class RemoteSession implements ClientSession {
     else if (!link.publish(delivery, false)) this.#effects.onDropped('too-large', delivery.message.topic);
   }
 
-  /** Handles a packet from the slot. A new owner resends everything that is in flight. */
+  /**
+   * Handles a packet from the slot: a PUBLISH, or a PUBREL if `message` is undefined. A new owner of the slot resends
+   * everything that is in flight.
+   */
   onSend(notice: SendNotice, message: Message | undefined): void {
-    // Earlier packets were lost while the owner considered this node dead. All are resent after the next `check`.
+    // Earlier packets were lost while the owner considered this node dead. All are resent after this node next reports
+    // its connections to the slot.
     if (notice.previous > this.#lastPlace) return;
     if (notice.place > this.#lastPlace) {
       this.#lastPlace = notice.place;

@@ -11,6 +11,7 @@ import type { ClientSession, Subscription } from './session.js';
 interface Client {
   readonly session: ClientSession;
   readonly subscribers: SmallMap<string, Subscriber>;
+  /** True once the session has ended, while its filters may still be in the tree. */
   isRetired: boolean;
   /**
    * Number of the last search that found this client. `place` is its index in that result. A `Map` of thousands of
@@ -30,7 +31,10 @@ interface Target {
   readonly session: ClientSession;
   readonly subscriptions: readonly Subscription[];
   readonly qos: Qos;
-  /** True if a subscription may exclude the client's own messages. */
+  /**
+   * True if a subscription may exclude the client's own messages: through the No Local option, or because a device does
+   * not get its own messages back on a filter that ends in `/#`.
+   */
   readonly hasNoLocal: boolean;
   /** Delivery options for messages without the retain flag. */
   readonly plain: DeliveryOptions;
@@ -42,8 +46,9 @@ interface Target {
 }
 
 /**
- * Finds the subscribers of a topic on this node and delivers a message to them. A client with several matching
- * subscriptions gets it once, at their highest QoS.
+ * Finds the MQTT clients on this node that subscribe to a topic, and delivers a message to them. A client with several
+ * matching subscriptions gets it once, at their highest QoS. `BusRoutes` passes it the messages from the bus. Shared
+ * subscriptions are routed elsewhere.
  */
 export class Router {
   readonly #tree = new FilterTree<Subscriber>();

@@ -1,3 +1,8 @@
+/**
+ * The delivery state machine of an MQTT session. A persistent session is called _stored_, and runs in its _slot_: a
+ * partition of the cluster's sessions, whose owner replicates every change. A `Delivery` is one message on its way to
+ * this client, and it is _released_ once the client has sent PUBREC.
+ */
 import type { MonotonicMs } from '../../../base/clock.js';
 import { SmallMap } from '../../../base/collections/small-map.js';
 import type { Delivery } from './delivery.js';
@@ -45,7 +50,7 @@ export interface SessionLink {
 
 /** Observes the changes of a session, so that they can be stored. */
 export interface SessionObserver {
-  /** True if replication is on. Publishers then wait for heap capacity without a time limit. */
+  /** True if replication is strict. Publishers then wait for heap capacity without a time limit. */
   readonly isStrict?: boolean;
   /** True if the message may only appear expired, because the clock is uncertain. */
   isExpiryUncertain?(delivery: Delivery): boolean;
@@ -121,7 +126,7 @@ export class Session {
   readonly subscriptions: SmallMap<string, Subscription> = new SmallMap();
   readonly #observer: SessionObserver;
   readonly #limits: SessionLimits;
-  /** Accounts the memory of this session to the quota of its owner. */
+  /** Charges the memory of this session to the quota of its user or tenant. */
   readonly #holding: Holding | undefined;
   /** Sent and unacknowledged deliveries by packet identifier, in the order in which they were sent. */
   readonly #sent = new SmallMap<number, Delivery>();
@@ -139,6 +144,7 @@ export class Session {
   #toResend: Delivery[] = [];
   /** Packet identifiers of the client's QoS 2 messages between PUBLISH and PUBREL. */
   #incoming: Set<number> | undefined;
+  /** Retained QoS 0 messages that wait behind a queued message of the same topic, so that they do not overtake it. */
   #held: HeldChanges | undefined;
   #lastId = 0;
   /** Number of deliveries that count towards the Receive Maximum of the current link (`isCounted`). */
@@ -282,8 +288,8 @@ export class Session {
   }
 
   /**
-   * Removes and returns the messages of shared subscriptions that another member may get instead. A QoS 2 message that
-   * was sent stays, because the client may have it (4.8.2).
+   * Removes and returns the messages of the shared subscriptions for which `isGone` is true, so that another member can
+   * get them. A QoS 2 message that was sent stays, because the client may have it (4.8.2).
    */
   takeShared(isGone: (shared: string) => boolean): Delivery[] {
     const taken: Delivery[] = [];
@@ -474,6 +480,10 @@ export class Session {
     this.#observer.onDelivery(this, delivery);
   }
 
+  /**
+   * Returns why the quota or the heap has no space to queue this delivery, if that is so. A stored message from a
+   * client gets a more lenient check, because backpressure on its publisher normally acts first.
+   */
   #findRefusal({ stored, qos, message: { publisher, keptBytes } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
     if (stored === undefined || publisher === '') return holding?.findRefusal('queued', keptBytes);

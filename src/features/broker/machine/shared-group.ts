@@ -21,8 +21,9 @@ export interface MemberView {
 }
 
 /**
- * The members of one shared subscription in the whole cluster (MQTT 5, 4.8.2). A disconnected member is chosen only if
- * no member is connected.
+ * The members of one MQTT shared subscription in the whole cluster (MQTT 5, 4.8.2), as this node knows them. Each
+ * message goes to one member, which the publisher's node chooses here according to the option `sharedStrategy`. A
+ * disconnected member is chosen only if no member is connected.
  */
 export class SharedGroup {
   /** `$share/{group}/{filter}`. */

@@ -1,3 +1,12 @@
+/**
+ * Applies a batch of commands from a broker to this node's _slots_, the partitions of the cluster's MQTT sessions and
+ * retained messages. Most commands are for one slot. `publish` and `probe` are for all slots of the request, and are
+ * handled here, so that a topic is matched only once.
+ *
+ * Senders resend commands, so each has a `Serial`, its source and number, by which a slot recognizes a duplicate. A
+ * message from a _job_, which is stored work such as a will, also carries the job's serial, because another node may
+ * repeat the job.
+ */
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { StoredMessage } from '../delivery.js';
@@ -49,10 +58,14 @@ const retainBytes = 1024;
 /** The slots of a request. */
 interface ServedSlots {
   readonly all: ReadonlyMap<number, BrokerSlot>;
-  /** The slots with a gap, which may buffer messages for missing sessions. */
+  /**
+   * The slots with a gap: nodes that may have some of their sessions are absent, so they may buffer messages for those
+   * sessions.
+   */
   readonly keeping: readonly BrokerSlot[];
 }
 
+/** Returns the slots that may have retained messages for a filter. */
 function probe(filter: string, slots: ServedSlots['all'], host: SlotHost): SlotResponse {
   const prefix = filterToPrefix(filter);
   const candidates = host.counters.retained === 0 ? [] : [...slots.values()];

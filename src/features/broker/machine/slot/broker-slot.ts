@@ -1,3 +1,9 @@
+/**
+ * A client may connect to any node, and any node may fail, so MQTT sessions are not tied to a connection. Client ids
+ * and retained topics are hashed into _slots_, each of which has one owner and is replicated as key-value records.
+ * Brokers send _commands_ to a slot. It produces _notices_, which are messages to brokers, and _jobs_, which are stored
+ * work such as publishing a will.
+ */
 import { toMonotonicMs } from '../../../../base/clock.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slices.js';
@@ -50,6 +56,7 @@ export class BrokerSlot {
   readonly clients: SlotClients;
   readonly retained: SlotRetained;
   readonly delayed: SlotDelayed;
+  /** Buffers messages while nodes that may have more sessions of this slot are absent. */
   readonly gaps: SlotGaps;
   readonly newSubscribers: NewSubscribers = new NewSubscribers();
 
@@ -111,7 +118,10 @@ export class BrokerSlot {
     }
   }
 
-  /** Applies a command from a node. A duplicate gets a response, but is not applied again. */
+  /**
+   * Applies a command from a node. `serial` is the command's source and number. A duplicate gets a response, but is not
+   * applied again.
+   */
   apply(command: SlotCommand, serial: Serial, node: string): SlotResponse {
     const { journal, clients, retained } = this;
     const job = 'job' in command ? command.job : undefined;
@@ -216,8 +226,8 @@ export class BrokerSlot {
   }
 
   /**
-   * Stores a retained or delayed message. Even a full state store accepts the retained message of a job, because no
-   * client would resend it.
+   * Stores a retained message, or a delayed one, which arrives wrapped in a retained message (its envelope). Even a
+   * full state store accepts the retained message of a job, because no client would resend it.
    */
   #retain({ message, job }: Extract<SlotCommand, { kind: 'retain' }>, serial: Serial, isDuplicate: boolean): number {
     const envelope = findEnvelope(message);
@@ -226,6 +236,10 @@ export class BrokerSlot {
       : this.delayed.addOnce(envelope, serial, isDuplicate);
   }
 
+  /**
+   * Handles `give`, a message for one client: a direct message, a message of a shared subscription, or a retained
+   * message for a new subscription.
+   */
   #giveOnce(command: GiveCommand, serial: Serial, isDuplicate: boolean): number {
     const { clientId, terms, job } = command;
     const message = bytesToMessage(command.message, 0);

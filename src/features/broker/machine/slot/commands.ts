@@ -1,3 +1,11 @@
+/**
+ * The messages between the MQTT brokers of a cluster.
+ *
+ * Client ids and retained topics are hashed into _slots_, each owned by one broker. Brokers send _commands_ to a slot,
+ * and get a response to each. A slot sends _notices_ to brokers, mostly to the node of a client's connection. A _job_
+ * is work that a slot stores so that it survives a failover, such as publishing a will. A _stored_ session is a
+ * persistent one, whose queue is in the slot.
+ */
 import type { ConnectionRecord, DeliveryTerms, PlainSubscription, Serial, WillRecord, PacketUses } from './records.js';
 
 /** Identifies one connection of a client. */
@@ -11,8 +19,12 @@ export interface OpenCommand {
   readonly kind: 'open';
   readonly clientId: string;
   readonly connection: ConnectionRecord;
+  /** The verified user, or `undefined` if the broker does not verify users. No other user can take the session over. */
   readonly account: string | undefined;
-  /** `again` registers an existing connection that the slot has forgotten. It never takes over another connection. */
+  /**
+   * `clean` and `resume` reflect the client's Clean Start flag. `again` registers an existing connection that the slot
+   * has forgotten. It never takes over another connection.
+   */
   readonly start: 'clean' | 'resume' | 'again';
   readonly expiryMs: number;
   readonly will: WillRecord | undefined;
@@ -59,7 +71,14 @@ export interface GiveCommand extends CarriedMessage {
   readonly terms: DeliveryTerms;
 }
 
-/** A command for one slot. `check` lists all connections that the sender has in the slot. */
+/**
+ * A command for one slot.
+ * - `retain` stores a retained or delayed message, and `read` returns a page of retained messages after the topic
+ *   `after`.
+ * - `check` lists all connections that the sender has in the slot, and requests the slot's route.
+ * - `list` returns one session, or all of them without `clientId`.
+ * - `kick` disconnects a client for an operator.
+ */
 export type SlotCommand =
   | OpenCommand
   | ClientCommand
@@ -95,6 +114,7 @@ export interface SlotRoute {
   readonly slot: number;
   /** Version of the route. A later route has a higher stamp. */
   readonly stamp: number;
+  /** A few filters that cover all subscriptions for which the slot queues messages, except shared ones. */
   readonly filters: readonly string[];
   readonly members: readonly SharedMember[];
 }
@@ -174,7 +194,10 @@ export interface DirectNotice {
   readonly tried: readonly string[];
 }
 
-/** A message from a slot or broker to the node of a connection, or to all brokers. */
+/**
+ * A message from a slot or broker to the node of a connection, or to all brokers. `route` announces a slot's changed
+ * route, and `moved` that the slot has a new owner, which the receiver must `check`.
+ */
 export type Notice =
   | SendNotice
   | DirectNotice

@@ -1,3 +1,9 @@
+/**
+ * Summarizes many MQTT filters as a few wider ones. Persistent sessions are partitioned into _slots_, and each slot
+ * announces a _route_ to all brokers, which says what messages it needs. A slot can have thousands of subscriptions, so
+ * its route has only this summary. That may attract unneeded messages, but never misses one.
+ */
+
 /** Maximum number of filters in the route of a slot. */
 export const coveringFiltersMax = 16;
 
@@ -44,6 +50,7 @@ function join(left: string, right: string): string {
   return levels.join('/');
 }
 
+/** Ranks a filter by its number of literal levels. A trailing `#` makes it slightly less precise. */
 function precision(filter: string): number {
   return filter.split('/').filter((level) => level !== '+' && level !== '#').length - (filter.endsWith('#') ? 0.5 : 0);
 }

@@ -6,8 +6,9 @@ import type { Session, Subscription } from '../session.js';
 import type { DeliveryTerms } from './records.js';
 
 /**
- * Computes how a session receives a message: once, at the highest QoS and with the identifiers of all matching
- * subscriptions (MQTT 5, 3.3.4).
+ * Computes the _terms_ on which a persistent session receives a message: its QoS, retain flag and subscription
+ * identifiers. `subscriptions` are the session's subscriptions that were found for the topic. The session gets the
+ * message once, at their highest QoS and with the identifiers of all matching subscriptions (MQTT 5, 3.3.4).
  */
 export function findTerms(session: Session, subscriptions: readonly Subscription[], message: Message): DeliveryTerms {
   let qos: Qos = 0;
@@ -18,7 +19,7 @@ export function findTerms(session: Session, subscriptions: readonly Subscription
     seesRetain ||= one.retainAsPublished;
     if (one.id !== undefined) (ids ??= []).push(one.id);
   }
-  // Add the identifiers of QoS 0 subscriptions, which are in the filter tree only with `queueQos0`.
+  // Add the identifiers of matching QoS 0 subscriptions. The caller finds those only with the option `queueQos0`.
   for (const one of session.subscriptions.values()) {
     if (one.id === undefined || !matchesAtQos0(one, message) || subscriptions.includes(one)) continue;
     seesRetain ||= one.retainAsPublished;

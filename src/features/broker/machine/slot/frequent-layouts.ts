@@ -1,6 +1,7 @@
 /**
- * Hand-written layouts for what brokers send for each message of a stored session. They access fields by name, which
- * avoids the loop and the dynamic property lookup of the generic layouts.
+ * Hand-written binary encodings (_layouts_) for what MQTT brokers send each other for every message of a persistent
+ * session. They access fields by name, which avoids the loop and the dynamic property lookup of the generic layouts in
+ * `layout.ts`. An optional field is preceded by a byte that is 1 if it is present, and 0 otherwise.
  */
 import type { SlotResponse, Command, NumberedCommand, SendNotice, SlotRoute } from './commands.js';
 import { bytes, flag, type Layout, oneOf, text } from './layout.js';

@@ -1,3 +1,8 @@
+/**
+ * Combinators for the binary format in which MQTT brokers store their records and send requests to each other. A
+ * _layout_ reads and writes one type, as in `fields({ id: text, at: uint })`. The bytes have no field names or tags, so
+ * a change to an existing layout breaks stored data and brokers of earlier releases.
+ */
 import { BytePool } from '../../../../base/byte-pool.js';
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 
@@ -5,7 +10,7 @@ import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 export interface Layout<T> {
   write(writer: ByteWriter, value: T): void;
   read(reader: ByteReader): T;
-  /** If true, `encode` writes into pooled memory. See `shortLived`. */
+  /** If true, `encode` writes into pooled memory, so the caller must not keep the bytes for long. */
   readonly isShortLived?: boolean;
 }
 

@@ -1,10 +1,13 @@
 import { BoundedMap } from '../../../../base/collections/bounded-map.js';
 
 /**
- * Tracks the stored sessions that have subscribed recently, and the retained topics on which they have since received a
- * live message. The node of the connection sends the retained messages of a new subscription to the slot, and a newer
- * message from another node can overtake them. This state is not stored, because it matters only while both are in
- * flight.
+ * Keeps an outdated retained message from following a newer one in the queue of a persistent session. It runs in the
+ * session's _slot_, the partition of the sessions that stores that queue. The node of the connection reads the retained
+ * messages for a new subscription and sends them to the slot, and a live message from another node can overtake them.
+ *
+ * So this class tracks the sessions that have subscribed recently, and the retained topics on which they have since
+ * received a live message. The slot drops the older message if `isReplaced`. This state is not stored, because it
+ * matters only while both messages are in flight.
  */
 export class NewSubscribers {
   readonly #all = new Map<string, { readonly at: number; topics: BoundedMap<string, true> | undefined }>();

@@ -1,3 +1,9 @@
+/**
+ * Gives each QoS 2 message of a persistent session an id that survives a reconnect to another node, so that a resent
+ * device message is recognized. A packet identifier is not enough, because the client reuses it after each PUBREL. So
+ * the id also includes how often that identifier was released. The counters are stored in the session's _slot_, its
+ * partition of the cluster's sessions, and the node of the connection keeps its own in step.
+ */
 import type { Sliced } from '../../../../base/time/slices.js';
 import { encode } from './layout.js';
 import { keyPrefixes, type PacketUses, recordLayouts } from './records.js';
@@ -6,7 +12,7 @@ import type { SlotRecords } from './slot-records.js';
 
 /**
  * Number of release counters. Identifiers that differ by a multiple of this share a counter. If two of them are in
- * flight, a resend of the later one can get a different name.
+ * flight, a resend of the later one can get a different id.
  */
 const groupCount = 64;
 
@@ -45,8 +51,8 @@ export class SlotPacketUses {
   }
 
   /**
-   * Returns the counters for a connection of a stored session. Returns `undefined` unless the slots are strict, because
-   * a broker of an earlier release may then take part, which would not count.
+   * Returns the counters for a connection of a stored session. Returns `undefined` unless replication is strict.
+   * Without that, a broker of an earlier release may take part, which would not count the releases.
    */
   open(clientId: string, connection: string): PacketUses | undefined {
     if (this.#journal.host.isStrict?.() !== true) return undefined;

@@ -1,3 +1,8 @@
+/**
+ * The binary encoding of the requests and replies between MQTT brokers, whose types are in `commands.ts`. Fields are
+ * written in the order given here, and a kind as its index. Brokers of different releases must understand each other,
+ * so do not reorder anything, and only append new kinds.
+ */
 import type {
   SlotResponse,
   ClientReport,
@@ -76,8 +81,8 @@ const command = kinds<Command>({
 });
 
 /**
- * The wire form of an `opened` response with `uses`. It is a separate kind, so that earlier releases can still read
- * `opened`.
+ * The encoded form of an `opened` response that has `uses`, the session's counters of packet identifiers. It is a
+ * separate kind, so that earlier releases can still read `opened`.
  */
 type Counted = Omit<Extract<SlotResponse, { kind: 'opened' }>, 'kind'> & {
   readonly kind: 'counted';

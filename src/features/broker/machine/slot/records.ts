@@ -1,3 +1,9 @@
+/**
+ * The stored form of MQTT sessions and retained messages. They are partitioned into _slots_, and each slot is a
+ * replicated set of key-value records, from which its next owner can rebuild it. This file defines the kinds of
+ * records, their binary encodings (_layouts_), and which version wins when both sides of a network partition have
+ * changed one.
+ */
 import { type ByteReader, type ByteWriter, sameBytes } from '../../../../base/bytes.js';
 import type { RecordSide } from '../../../../state/placement/api.js';
 import type { DeliveryOptions } from '../delivery.js';
@@ -22,7 +28,17 @@ import {
 } from './layout.js';
 import { bytesToMessage, qosLayout } from './stored-message.js';
 
-/** The first character of the key of each kind of record in a slot. All times in records are wall times. */
+/**
+ * The first character of the key of each kind of record in a slot. All times in records are wall times.
+ * - `client`, `subscription`: the state of a client id, and one of its subscriptions.
+ * - `message`, `delivery`: a queued message, stored once, and its entry in the queue of one session.
+ * - `incoming`, `uses`: a session's unreleased QoS 2 packet identifiers, and how often they were reused.
+ * - `retained`: a retained or delayed message.
+ * - `job`, `progress`: unfinished work, and the last command number of each sender.
+ * - `stamp`: an upper bound of the numbers (`place`) by which the slot orders deliveries and jobs.
+ * - `gap`, `kept`, `known`: a period in which nodes with records of the slot are absent, a message that is buffered for
+ *   their sessions, and a subscription that does not need that buffer.
+ */
 export const keyPrefixes = {
   client: 'c',
   subscription: 's',
@@ -44,9 +60,11 @@ export interface ConnectionRecord {
   /** Unique in the cluster. */
   readonly id: string;
   readonly node: string;
+  /** When the connection began. */
   readonly at: number;
   readonly user: string | undefined;
   readonly remote: string;
+  /** The MQTT protocol level: 3, 4 or 5. */
   readonly level: number;
   readonly receiveMax: number;
 }
@@ -63,6 +81,7 @@ export interface ClientRecord {
   readonly connection: ConnectionRecord;
   /** `lost` means that the node of the connection is gone. In a partition, the client may still be connected to it. */
   readonly state: 'connected' | 'away' | 'lost';
+  /** When the last connection ended, or 0 while the client is connected. */
   readonly leftAt: number;
   /** The verified user, if the broker verifies users. */
   readonly account: string | undefined;
@@ -95,6 +114,7 @@ export interface DeliveryTerms extends DeliveryOptions {
 export interface DeliveryRecord extends ClientRef, DeliveryTerms {
   readonly messageId: string;
   readonly place: number;
+  /** 0 until the message is sent. */
   readonly packetId: number;
   readonly isReleased: boolean;
   /** Id of the connection on which `packetId` is valid. */
@@ -107,7 +127,12 @@ export interface Serial {
   readonly number: number;
 }
 
-/** Work for the owner of the slot. It is stored, so that the next owner can repeat it. */
+/**
+ * Work for the owner of the slot. It is stored, so that the next owner can repeat it.
+ * - `publish`: a will, for which `willId` is the id of its connection, or else a QoS 2 or delayed message.
+ * - `share`: passes a message of the shared subscription `shared` to the member `clientId`.
+ * - `offline`: publishes the `offline` event of a lost connection.
+ */
 export type Job =
   | { readonly kind: 'publish'; readonly message: Uint8Array; readonly willId: string | undefined }
   | { readonly kind: 'share'; readonly message: Uint8Array; readonly clientId: string; readonly shared: string }
@@ -145,7 +170,10 @@ export interface BufferedRecord {
   readonly groups: readonly string[];
 }
 
-/** How often a stored session has used its packet identifiers for QoS 2 messages. See `nameMessage`. */
+/**
+ * How often a stored session has used its packet identifiers for QoS 2 messages. Together with a packet identifier,
+ * this identifies a message across resends.
+ */
 export interface PacketUses {
   /** Identifies the session: the id of one of its connections. */
   readonly session: string;
@@ -292,13 +320,13 @@ export const recordLayouts: FieldLayouts<{
 };
 
 /**
- * Resolves a record that both sides of a partition have changed. Queues need no rule, because each message has its own
- * record under its id.
+ * Resolves a record that both sides of a partition have changed. Calls `dropped` if that discards a retained message
+ * with another payload. Queues need no rule, because each message has its own record under its id.
  */
 export function mergeRecords(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
   const values = sides.map(({ value }) => value).toSorted((left, right) => rank(key, right) - rank(key, left));
-  // A retained message does not depend on earlier ones. So the later one wins even if its side is partial, as it would
-  // on a single broker.
+  // A retained message does not depend on earlier ones. So the later one wins, as it would on a single broker, even if
+  // its side began without the slot's earlier records.
   if (key.startsWith(keyPrefixes.retained) && !haveSamePayload(values)) dropped?.();
   return (key.startsWith(keyPrefixes.client) ? findLostClient(values) : undefined) ?? values[0];
 }

@@ -32,8 +32,10 @@ export function findCharge(message: Message | undefined): Charge | undefined {
 }
 
 /**
- * Charges the retained or delayed messages of one slot to the quotas of their users and tenants. This is done in the
- * slot, because only it sees every way in which a message ends. The charges are recomputed when the slot is loaded.
+ * Enforces the quota `retainedBytesMax` for the retained or delayed messages of one _slot_, a partition of the broker's
+ * stored data. It charges each message to its _payer_: its user, or its tenant together with the login within that
+ * tenant (`Payer.part`). This is done in the slot, because only it sees every way in which a message ends. The charges
+ * are recomputed when the slot is loaded.
  */
 export class RetainedCharges {
   readonly #users: SlotUsage | undefined;
@@ -94,6 +96,7 @@ export class RetainedCharges {
   }
 }
 
+/** The charges of one combination of user and tenant in this slot. `count` is the number of its messages. */
 interface Account {
   readonly name: string;
   readonly holding: Holding;

@@ -1,3 +1,9 @@
+/**
+ * Ensures that each MQTT client id has one connection in the whole cluster, and that its will is published even if the
+ * node of that connection fails. Client ids are hashed into _slots_, and this code runs on the slot's owner. It does no
+ * I/O: the `journal` collects changed records, notices to other nodes, and _jobs_, which are stored work such as
+ * publishing a will. With the command `check`, a node lists the connections that it still has.
+ */
 import type { Sliced } from '../../../../base/time/slices.js';
 import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
@@ -87,8 +93,9 @@ export class SlotClients {
   }
 
   /**
-   * Disconnects a client whose current connection has not waited for the pending will of an earlier one, so that it
-   * announces itself again. Only a merge causes that. A slot that has merely moved disconnects nobody.
+   * Disconnects a client whose current connection has not waited for the pending will of an earlier one. That will
+   * could follow the client's own announcement that it is online, so it must connect and announce itself again. Only a
+   * merge after a partition causes this. A slot that has merely moved disconnects nobody.
    */
   #checkWill(job: Job): void {
     if (job.kind !== 'publish' || job.willId === undefined) return;
@@ -118,6 +125,10 @@ export class SlotClients {
     return (client.session ??= new Session(client.clientId, this.queues, this.#journal.host.limits, client.holding));
   }
 
+  /**
+   * Records a new connection, and returns its session or a reason code. A duplicate of the command changes nothing, and
+   * succeeds only if its connection is the current one.
+   */
   open(command: OpenCommand, isDuplicate: boolean): SlotResponse {
     const code = isDuplicate ? codes.unavailable : (this.#findRefusal(command) ?? this.#checkTentativeOpen(command));
     if (code === undefined) this.#open(command);
@@ -260,8 +271,9 @@ export class SlotClients {
   }
 
   /**
-   * Refuses a tentative `open` if the client is connected to a live broker. The client may have abandoned this attempt
-   * long ago, and the recorded connection may be its next one.
+   * Refuses a tentative `open`, the first one that a node sends for a CONNECT, if the client is connected to a live
+   * broker. The client may have abandoned this attempt long ago, and the recorded connection may be its next one. The
+   * node repeats the command if its client is still waiting.
    */
   #checkTentativeOpen({ clientId, connection: { id } }: OpenCommand): number | undefined {
     const record = this.all.get(clientId)?.record;
@@ -383,7 +395,10 @@ export class SlotClients {
   }
 }
 
-/** The payer of a session. It looks the quotas up on each access, because a session outlives changes of its account. */
+/**
+ * The user or tenant whose quotas are charged for a session. It looks the quotas up on each access, because a session
+ * outlives changes of its account.
+ */
 class SessionPayer implements Payer {
   readonly owner: string;
   readonly #users: SlotUsage;

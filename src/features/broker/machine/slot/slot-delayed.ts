@@ -49,7 +49,12 @@ interface DelayedRecord {
   readonly at: number;
 }
 
-/** The delayed messages of one slot. When one is due, it becomes a job in the same write that removes it. */
+/**
+ * Stores the messages that clients have published on `$delayed/{seconds}/{topic}` until they are due. It runs in a
+ * _slot_, a replicated partition of the broker's data, and keeps each message as a retained record with a reserved
+ * topic (its _envelope_). When one is due, it becomes a _job_ in the same write that removes it. A job is stored work
+ * that the slot's next owner repeats, so a failover loses no message.
+ */
 export class SlotDelayed {
   readonly #journal: SlotJournal;
   readonly #holding: Holding | undefined;
@@ -142,8 +147,8 @@ export class SlotDelayed {
   }
 
   /**
-   * Drops and reports the messages that were accepted before their user was revoked. `findRevokedAt` returns a wall
-   * time, or 0.
+   * Drops and reports the messages that were accepted before their user was revoked. `findRevokedAt` returns the wall
+   * time of that revocation, or 0 if there is none.
    */
   revoke(findRevokedAt: (account: string) => number): void {
     const all = [...this.#records.from('')];
@@ -205,5 +210,8 @@ function keyToTime(key: string): number {
 const chargeBytesMin = 1024;
 const timeDigits = 15;
 const tickMessagesMax = 500;
-/** The heap guard treats all delayed messages as one owner, because most do not record their user. */
+/**
+ * The heap guard, which limits the memory of each login, treats all delayed messages as one login, because most do not
+ * record their user.
+ */
 const delayedPayer = { owner: 'publishers of delayed messages', quotas: noQuotas };

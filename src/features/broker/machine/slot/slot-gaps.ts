@@ -1,3 +1,8 @@
+/**
+ * Keeps persistent MQTT sessions from missing messages while every node that stores them is down or partitioned away.
+ * Sessions are partitioned into _slots_. Without strict replication, another node then takes the slot over without
+ * those records, and _placement_, which replicates the slots, merges the two versions later.
+ */
 import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
@@ -27,7 +32,10 @@ export type GapState = 'waiting' | 'keeping' | 'full' | 'closed';
 interface Gap {
   readonly id: string;
   record: GapRecord;
-  /** The buffered messages by id, oldest first. */
+  /**
+   * The buffered messages by id, oldest first. The `place` of each is a stamp that tracks the wall time in
+   * microseconds.
+   */
   readonly kept: Map<string, BufferedRecord>;
   /** The subscriptions that receive their messages directly, by `subscriptionKey`. */
   readonly known: Set<string>;
@@ -244,6 +252,7 @@ export class SlotGaps {
     return returned;
   }
 
+  /** Delivers the buffered messages of a gap to the subscriptions and recipients that a merge has restored. */
   *#catchUp(gap: Gap, { messages, isFull }: Loading): Sliced<void> {
     const journal = this.#journal;
     const returned = yield* this.#findReturned(gap, isFull);

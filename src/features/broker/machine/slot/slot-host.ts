@@ -52,7 +52,11 @@ export interface SlotUsage {
   payerOf(user: string | undefined, tenant: string | undefined): Payer;
 }
 
-/** The state and services that all slots of one node share. */
+/**
+ * The state and services that all slots of one node share. A _slot_ is a partition of the cluster's MQTT sessions and
+ * retained messages. It runs as a state machine without I/O, and this object, which `BrokerCluster` creates, is all
+ * that it knows of its node and the cluster.
+ */
 export interface SlotHost {
   /** Quota accounting. If undefined, nothing is accounted. */
   readonly users?: SlotUsage | undefined;
@@ -67,19 +71,23 @@ export interface SlotHost {
   };
   /** Total size of all changes so far. `applyCommands` measures its work by it. */
   writtenBytes: number;
+  /** Returns a cluster-wide unique id for a job, which is stored work such as publishing a will. */
   nameJob(slot: number): Serial;
-  /** True if the slots are strict, which implies that all brokers have replication. */
+  /** True if a slot never has two owners, which implies that all brokers have replication. */
   readonly isStrict?: () => boolean;
   /** True if the state store of a replica of the slot is full. */
   readonly isStoreFull?: (slot: number) => boolean;
   /** Whether the login of a connection has been revoked since it left its will. */
   readonly isWillRevoked?: (clientId: string, record: ClientRecord) => boolean;
   /**
-   * Guards against a wrong clock: see the functions `doubtMs`, `dueNowMs` and `majorityMs`. If these members are
-   * undefined, the slot trusts its own time.
+   * `doubtMs`, `dueNowMs` and `majorityMs` guard against a wrong clock. If they are undefined, the slot trusts its own
+   * time. `doubtMs` returns the uncertainty to subtract from the time before data from `sinceMs` is deleted for its
+   * age.
    */
   readonly doubtMs?: (sinceMs: number) => number;
+  /** The time against which delayed messages are due. It is behind the local clock only if that is far ahead. */
   readonly dueNowMs?: () => number;
+  /** The time on most machines of the cluster, against which messages expire. */
   readonly majorityMs?: () => number;
   /** Whether the node is known to run a broker. */
   isBroker(node: string): boolean;
@@ -91,6 +99,7 @@ export interface SlotHost {
   mayMissAllReplicas(awayCount: number): boolean;
   /** The known shared subscriptions for a topic. */
   findGroups(topic: string): readonly string[];
+  /** Whether the shared subscription `shared` has a member other than the client id `except`. */
   hasMember(shared: string, except: string): boolean;
   hasConnectedMember(shared: string, except: string): boolean;
   chooseMember(shared: string, message: Message, except: string): SharedMember | undefined;

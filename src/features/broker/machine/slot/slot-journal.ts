@@ -1,3 +1,11 @@
+/**
+ * A _slot_ is a partition of the cluster's MQTT sessions and retained messages. It runs as a state machine on its
+ * owner, and must survive a failover without losing or repeating work.
+ *
+ * A _notice_ is a message from the slot to a broker, and a _job_ is stored work, such as publishing a will. A _source_
+ * is a sender that numbers its commands or jobs, and its _progress_ is the highest number that the slot has seen. A
+ * _stamp_ is a number from the slot's increasing counter, which orders deliveries and jobs as their `place`.
+ */
 import { cutForLog } from '../../../../base/log-text.js';
 import { type MonotonicMs, toMonotonicMs } from '../../../../base/clock.js';
 import { sortInSlices } from '../../../../base/collections/sort-in-slices.js';
@@ -22,6 +30,7 @@ import { findPublisher } from './stored-message.js';
  * after the write is confirmed.
  */
 export interface SlotEffects {
+  /** The changed records by key. `undefined` deletes a record. */
   readonly changes: Map<string, Uint8Array | undefined>;
   /** Notices to send. The next connection of the client id `holdsBack` waits until the notice has arrived. */
   readonly notices: { readonly node: string; readonly notice: Notice; readonly holdsBack?: string | undefined }[];

@@ -3,7 +3,13 @@ import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerSlot } from './broker-slot.js';
 import type { SlotResponse, ClientSummary, ListRequest, PeerReply } from './commands.js';
 
-/** Reads one sorted page across all given slots. The work is bounded, so a page may be empty although more follow. */
+/**
+ * Reads one sorted page of sessions or retained messages, for the lists that operators request. They are spread by hash
+ * over _slots_, and this merges all slots of this node. The reply names those slots in `confirmed`, so that the caller
+ * can query the others. Its `next` is the key after which the next page begins, or `undefined` at the end.
+ *
+ * The work is bounded, so a page may be empty although more follow.
+ */
 export function readSlots(slots: readonly BrokerSlot[], request: ListRequest): PeerReply {
   const response = request.kind === 'sessions' ? readSessions(slots, request.after) : readMessages(slots, request);
   return { confirmed: slots.map(({ journal }) => journal.slot), answers: [response] };
