@@ -3,7 +3,11 @@ import type { DeviceProtocol } from '../../devices/api/device.js';
 import type { BrokerDevices } from './device-view.js';
 import { RetainedReplay } from './retained-replay.js';
 
-/** Connects the clients of a broker to a gateway. Without `protocol` the devices send JSON. */
+/**
+ * Creates what all clients of a broker share to reach the device gateway, which turns their messages into device events
+ * and sends them commands. `accept` introduces a client to the gateway. `protocol` is the device protocol; without it,
+ * devices send JSON on topics such as `{product}/{device}/report`.
+ */
 export function createBrokerDevices(
   accept: BrokerDevices['accept'],
   protocol: DeviceProtocol | undefined,

@@ -16,13 +16,18 @@ export interface CommandWindowOptions {
   /** If true, a command gets the lowest free identifier. Otherwise identifiers are assigned round robin. */
   readonly reusesIds: boolean;
   readonly waitingMax: number;
+  /**
+   * The error messages for a full queue, for a withdrawn command, and for sent and unsent commands when the connection
+   * ends.
+   */
   readonly texts: Readonly<Record<'full' | 'withdrawn' | 'unacknowledged' | 'unsent', string>>;
   readonly refusalToText: (code: number) => string;
 }
 
 /**
- * The in-flight and queued QoS 1 commands for one client. They are not part of its session, because a command must not
- * arrive after its caller has stopped waiting.
+ * Flow control for the QoS 1 commands that the device gateway sends to one MQTT client, such as an order to switch a
+ * device on. At most `sentMax()` commands are unacknowledged at a time, and further ones wait in a queue. They are not
+ * part of the client's session, because a command must not arrive after its caller has stopped waiting.
  */
 export class CommandWindow {
   readonly #sentMax: () => number;

@@ -1,3 +1,11 @@
+/**
+ * Lets an ordinary client of the MQTT broker act as a device.
+ *
+ * The _device gateway_ decodes the messages of devices into events, and sends them _commands_. A device is named
+ * `product/id`, and a _parent_ device may carry the messages of its _children_. A client that subscribes to the
+ * commands of a device _takes it over_ from the client that had it before. But a filter such as `boiler/b1/#` is also
+ * used by dashboards, so such a client counts as a _watcher_ until it publishes as that device.
+ */
 import { SmallMap } from '../../../base/collections/small-map.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
 import { headersBytesMax, headersMax } from '../../../base/limits.js';
@@ -46,8 +54,8 @@ export interface BrokerDevices {
    */
   readonly hasJson?: boolean;
   /**
-   * True if all devices share the topic, so that its messages stay between a client and the gateway. See
-   * `DeviceProtocol.isPrivateTopic`.
+   * True if all devices share the topic, so that its messages must stay between a client and the gateway. The broker
+   * does not route them to other subscribers.
    */
   readonly isPrivateTopic?: (topic: string, tenant: string | undefined) => boolean;
   /** The gateway's `acknowledgeTimeoutMs`. The broker waits at least this long for the outcome of a message. */
@@ -117,6 +125,7 @@ export class DeviceView implements DeviceClient {
   #window: CommandWindow | undefined;
   /** True if the client may only request its own secret (provisioning). */
   readonly #isEnrolling: boolean;
+  /** Returns the device that a topic belongs to, if that may be a child of the client's device. */
   readonly #findChild: LoginPass['findChild'];
   #hasReceivedCommand = false;
   #hasEnded = false;
@@ -136,6 +145,7 @@ export class DeviceView implements DeviceClient {
     this.#reports = reports;
   }
 
+  /** Extra information from the client's device login, such as whether it may only request its secret. */
   get pass(): DeviceClient['pass'] {
     return findPass(this.#principal);
   }
@@ -189,6 +199,11 @@ export class DeviceView implements DeviceClient {
     this.#handlers = handlers;
   }
 
+  /**
+   * Sends a command, and at QoS 1 resolves when the client has acknowledged it. The client must have subscribed to its
+   * commands, unless the message is pushed, or is a response that matches another subscription. Inside, the packet
+   * identifier 0 means QoS 0.
+   */
   async send(command: TransportMessage): Promise<void> {
     const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
     this.#checkConnected();
@@ -314,7 +329,10 @@ export class DeviceView implements DeviceClient {
     return !this.speaksOnlyJson && this.#devices.isPrivateTopic?.(this.#stripRoot(topic), this.tenant) === true;
   }
 
-  /** Offers a message to the gateway. `topic-invalid` means that it is not a device message. */
+  /**
+   * Offers a message to the gateway. `id` deduplicates a resent QoS 2 message. The result `topic-invalid` means that it
+   * is not a device message.
+   */
   onMessage(message: MessageFields, id?: string): MessageOutcome | Promise<MessageOutcome> {
     const { payload, qos, properties } = message;
     const topic = this.#stripRoot(message.topic);
@@ -322,8 +340,8 @@ export class DeviceView implements DeviceClient {
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
     const headers = userProperties === undefined ? noHeaders : toHeaders(userProperties, publisher);
     const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic) };
-    // The retain flag alone does not identify a copied message: devices set it on live messages, and bridges forward
-    // it.
+    // The retain flag alone does not identify an old message from `scalebus retained copy`: devices set it on live
+    // messages, and bridges forward it.
     const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdPrefix);
     const unchecked = live.child === undefined ? 'retry' : 'not-authorized';
     const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? unchecked;
@@ -378,7 +396,10 @@ export class DeviceView implements DeviceClient {
     this.#window?.onPuback(packetId, code);
   }
 
-  /** Called when the connection has ended. `code` is the reason code if the broker ended it. */
+  /**
+   * Called when the connection has ended. `code` is the reason code if the broker ended it, and `hasLeft` is true if
+   * the client disconnected normally. `will` is set if its will is due.
+   */
   end(code: number | undefined, hasLeft: boolean, will: MessageFields | undefined): void {
     this.#hasEnded = true;
     // Unsubscribe first, so that the client's will cannot take a device over.
@@ -390,8 +411,8 @@ export class DeviceView implements DeviceClient {
   }
 
   /**
-   * Defers the gateway's `onClosed` until the returned function is called. Call this right before the broker ends the
-   * connection.
+   * Defers the gateway's `onClosed` until the returned function is called, so that the client's devices stay online
+   * while it moves to another node. Call this right before the broker ends the connection.
    */
   postponeEnd(): (() => void) | undefined {
     const handlers = this.#handlers;

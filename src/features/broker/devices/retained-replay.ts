@@ -6,13 +6,20 @@ export type ReadRetained = (filter: string) => AsyncIterable<Iterable<Message>>;
 
 /** One read of retained messages, and the clients that wait for it. */
 interface SharedRead {
+  /**
+   * The client ids whose messages are collected. For a query with `parent`, the empty string collects the messages of
+   * all publishers.
+   */
   readonly publishers: Set<string>;
   readonly found: Promise<ReadonlyMap<string, readonly Message[]>>;
 }
 
 /**
- * Finds retained messages for the gateway of a broker. Only one read runs at a time, because all clients connect
- * concurrently after a restart.
+ * Reads retained messages again for a device protocol that has lost their state with a connection or a node, such as
+ * the discovery announcements of Home Assistant devices. A client gets only the messages that it has published itself.
+ * A query with `parent` instead finds out which children of that device are online, whoever published it.
+ *
+ * Only one read runs at a time, because all clients connect concurrently after a restart.
  */
 export class RetainedReplay {
   /** The reads that have not started, which more clients can still join. */

@@ -1,3 +1,7 @@
+/**
+ * Describes the MQTT listeners of a node to operators who want to connect a device: the address of each one, and which
+ * credentials a device needs there.
+ */
 import { type Address, findAddress } from '../../../base/address.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { HostNode } from '../../../host/host-node.js';
@@ -8,7 +12,10 @@ import { isHook } from '../../devices/api/directory.js';
 import type { BrokerListener, BrokerSettings } from '../broker-settings.js';
 import type { ResolvedLogin } from '../logins/login-options.js';
 
-/** Returns the kind of credentials that a device needs for a login. */
+/**
+ * Returns the kind of credentials that a device needs for a login method: `none`, its name and password (`device`), an
+ * access token (`token`), or `other`.
+ */
 export function toListenerLogin(node: HostNode, login: ResolvedLogin | Authenticate): ListenerLogin {
   if (typeof login === 'function') return isHook(node, login) ? 'other' : 'device';
   if (login.kind === 'anonymous') return 'none';

@@ -4,9 +4,9 @@ import type { Connection } from '../../../io/transport/connections.js';
 import { whenOverdue } from '../../../base/time/when-overdue.js';
 
 /**
- * Connections that wait until earlier ones are admitted or refused. Nothing is read from them meanwhile. After an
- * outage all devices connect concurrently, and closing their connections would only make them reconnect. A connection
- * is dropped after it has waited for `waitMaxMs`.
+ * New connections of an MQTT listener that wait because too many others are in their CONNECT phase. Nothing is read
+ * from them meanwhile. After an outage all devices connect concurrently, and closing their connections would only make
+ * them reconnect. A connection is dropped after it has waited for `waitMaxMs`.
  */
 export class ConnectQueue {
   readonly #clock: Clock;

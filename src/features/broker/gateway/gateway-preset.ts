@@ -1,3 +1,8 @@
+/**
+ * The MQTT gateway is a small listener only for devices, which stores no sessions and routes nothing between clients.
+ * It reuses the broker's code for negotiating a connection and for sending commands. This file has the fixed settings
+ * for that code, and the gateway's own rules for CONNECT and CONNACK.
+ */
 import { must } from '../../../base/assert.js';
 import type { ConnectPacket, WillFields } from '../../../io/mqtt/machine/packets.js';
 import type { ConnectResult } from '../../../io/mqtt/machine/read-connect.js';

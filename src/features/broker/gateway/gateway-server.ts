@@ -25,8 +25,12 @@ interface GatewayDeps extends MqttDeps {
 }
 
 /**
- * Admits devices at an MQTT listener. The program's hook decides who may connect. Sessions are local and end with their connection, and a new
- * connection takes the client id over from an earlier one.
+ * The server of the MQTT gateway (`createMqttGateway`), a small alternative to the broker that only connects devices.
+ * It handles each CONNECT, lets the application's `authenticate` hook decide who may connect, and passes each admitted
+ * client to the `accept` callback of `start`, whose caller decodes its messages.
+ *
+ * Sessions are local and end with their connection, and a new connection takes the client id over from an earlier one.
+ * A `PacketPort` is one client's connection.
  */
 export class GatewayServer implements NetworkComponent {
   readonly kind = 'mqtt';
@@ -135,6 +139,11 @@ export class GatewayServer implements NetworkComponent {
     };
   }
 
+  /**
+   * Creates the client and sends CONNACK. `allows` says which devices the client may act for. `pass` comes from a
+   * built-in device login, and has `enrol` if the client has only the secret of a product, with which it may request
+   * its own.
+   */
   #admit(port: PacketPort, connect: DeviceConnect, allows: DeviceClient['allows'], pass?: DeviceClient['pass']): void {
     // A client that has disconnected must not take over the id of a connected one.
     if (port.closed) return;

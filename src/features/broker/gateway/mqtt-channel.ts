@@ -75,6 +75,10 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #deps: ChannelDeps;
   readonly #framer: PacketFramer;
   readonly #take = (packet: Uint8Array): FrameAction => this.#onFrame(packet);
+  /**
+   * The time budget for socket writes that all channels of the node share. While it is behind, channels defer reading,
+   * so that no new messages add to the pending writes.
+   */
   readonly #timeSlice: WriteTimeSlice;
   readonly #writeNow = (): void => this.#write();
   readonly #flush = (): void => this.#timeSlice.write(this.#writeNow);
@@ -181,7 +185,10 @@ export class MqttChannel implements ConnectionHandlers {
     if (silenceMs > 0 && this.#state !== 'closed') this.#arm();
   }
 
-  /** Suspends or resumes the silence timeout, and restarts it. See `PacketConnection.excuseSilence`. */
+  /**
+   * Suspends or resumes the silence timeout, and restarts it. The owner suspends it while it delays a packet, because
+   * many clients schedule their next ping only when they get the response.
+   */
   excuseSilence(isExcused: boolean): void {
     this.#isExcused = isExcused;
     this.#lastSeenAt = this.#deps.clock.now();
@@ -242,7 +249,10 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.#cancelDeadline !== undefined) this.#deps.clock.afterTurn(() => this.#close());
   }
 
-  /** Discards the backlog, and reports each PUBLISH in it as dropped. Returns its DISCONNECT, if there is one. */
+  /**
+   * Discards the backlog, and reports each PUBLISH (packet type 3) in it as dropped. Returns its DISCONNECT (0xe0), if
+   * there is one.
+   */
   #dropPackets(): Uint8Array | undefined {
     if (!this.hasBacklog) return undefined;
     let disconnect: Uint8Array | undefined;

@@ -1,3 +1,8 @@
+/**
+ * One connected client of the MQTT gateway, the small listener that only connects devices. Its messages go to the
+ * _handlers_ that the device layer registers with `listen`, and to no other client. A _command_ is a message from the
+ * cluster to the device.
+ */
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
 import { SmallMap } from '../../../base/collections/small-map.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -38,6 +43,7 @@ export interface MqttClientDeps extends Pick<DeviceClient, 'clientId' | 'user' |
   readonly options: ResolvedMqttOptions;
   readonly counters: MqttCounters;
   readonly log: LimitedLog;
+  /** The limits and timeouts that were negotiated in CONNECT and CONNACK. */
   readonly terms: ClientTerms;
   readonly commandRules: CommandWindowOptions;
   readonly will: TransportMessage | undefined;
@@ -309,7 +315,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     log.warn(message, { clientId: this.clientId, remote: this.remote, ...fields, ...sizeMax });
   }
 
-  /** Closes the connection from this side. */
+  /** Closes the connection from this side. An MQTT 5 client gets `reason`, and the handlers get `end`. */
   #disconnect(reason: MqttReason, end: DisconnectReason): void {
     if (this.#hasEnded) return;
     const { connection, terms } = this.#deps;

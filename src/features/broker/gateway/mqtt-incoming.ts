@@ -13,9 +13,14 @@ import { writeAcknowledgement } from '../../../io/mqtt/machine/write-packet.js';
 export interface IncomingDeps {
   readonly connection: PacketConnection;
   readonly counters: MqttCounters;
+  /** The protocol level: 4 is MQTT 3.1.1, and 5 is MQTT 5. */
   readonly version: MqttLevel;
   /** Maximum number of messages that may wait for their acknowledgement. */
   readonly inFlightMax: number;
+  /**
+   * Passes a message on to be decoded and published. Its outcome decides the acknowledgement: `taken` is a success, and
+   * `retry` withholds it.
+   */
   readonly deliver: (message: TransportMessage) => MessageOutcome | Promise<MessageOutcome>;
   /** Closes the connection because of a protocol violation. */
   readonly violate: (reason: MqttReason) => void;
@@ -28,8 +33,9 @@ export interface IncomingDeps {
 }
 
 /**
- * Receives the messages of one client and acknowledges them (MQTT 3.1.1 and 5, 4.3). With QoS 2 it remembers the packet
- * identifier from PUBLISH to PUBREL, so a duplicate on the same connection is not delivered again.
+ * Receives the messages of one client of the MQTT gateway, the small listener that only connects devices, and
+ * acknowledges them (MQTT 3.1.1 and 5, 4.3). With QoS 2 it remembers the packet identifier from PUBLISH to PUBREL, so a
+ * duplicate on the same connection is not delivered again.
  *
  * A message that can never be accepted is acknowledged and counted: MQTT 3.1.1 has no way to refuse it, and the client
  * would resend it on each new connection, before all others.

@@ -1,3 +1,7 @@
+/**
+ * Checks and converts the contents of MQTT packets for the gateway, the small listener that only connects devices:
+ * topics, filters, payloads and user properties.
+ */
 import { headersBytesMax, headersMax, topicLengthMax, topicSegmentsMax } from '../../../base/limits.js';
 import { isWellFormedFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { UserProperty } from '../../../io/mqtt/machine/packets.js';

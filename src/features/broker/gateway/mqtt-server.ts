@@ -23,8 +23,12 @@ export interface MqttDeps {
 }
 
 /**
- * The MQTT listener. It limits connections, time and memory, and frames the bytes into packets for its owner, which is
- * a broker or a gateway.
+ * One MQTT listener. It accepts connections, limits their number, time and memory, and passes their packets to its
+ * _owner_, which is a broker or a device gateway.
+ *
+ * At most `connectingMax` connections are normally in their CONNECT phase, and further ones wait unread in a queue.
+ * Each connection that begins gets an `MqttChannel`, which frames its bytes into packets, and a `PacketPort`, through
+ * which the owner uses it.
  */
 export class MqttServer {
   /** A gateway also updates these counters, and writes to `log`. */

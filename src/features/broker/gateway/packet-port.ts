@@ -10,8 +10,9 @@ import { whenOverdue } from '../../../base/time/when-overdue.js';
 /** Handles the connections of a listener. Every `PacketOwner` satisfies this interface. */
 export interface PortOwner {
   /**
-   * Handles the CONNECT, as in `PacketOwner`. An owner that reads nothing else before its CONNACK may return no
-   * handlers, and pass them to `handOver` instead.
+   * Handles the CONNECT, and returns the handlers for the further packets. Reading is paused until `proceed`, and
+   * `packet` is valid only during the call. An owner that reads nothing else before its CONNACK may return no handlers,
+   * and pass them to `handOver` instead.
    */
   onConnect(packet: Uint8Array, port: PacketPort): PortHandlers | undefined;
   /** Called just before the listener closes all connections. */
@@ -41,7 +42,12 @@ export interface PacketPortDeps {
   readonly count: (change: 1 | -1) => void;
 }
 
-/** Passes the packets of one connection to the listener's owner, and enforces the connect timeout. */
+/**
+ * One client's connection as the _owner_ of an MQTT listener sees it. The owner is a broker or a device gateway. The
+ * port sits on an `MqttChannel`, which frames the bytes. It passes the first packet to the owner's `onConnect`, and
+ * later ones to the handlers that the owner supplies. It closes the connection unless the owner admits the client
+ * within the connect timeout.
+ */
 export class PacketPort implements PacketConnection, ChannelOwner {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
@@ -91,7 +97,11 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     this.endHandshake();
   }
 
-  /** The first step of `admit`, for an owner that counts its clients and calls `endHandshake` itself. */
+  /**
+   * The first step of `admit`: it cancels the connect timeout, and applies the limits of an admitted client. An owner
+   * that calls it directly counts its clients and calls `endHandshake` itself. With `keepsLarge`, an oversized packet
+   * goes to `onLarge` and does not end the connection, as clients before MQTT 5 need.
+   */
   handOver({ silenceMs, keepsLarge }: PacketLimits, handlers = this.#handlers): void {
     const { channel, packetBytesMax } = this.#deps;
     this.#handlers = handlers;

@@ -10,7 +10,9 @@ const inHeapBytesMax = 64;
 let views: (Buffer | undefined)[] = [];
 
 /**
- * Copies packets into one write. The OS usually accepts a write immediately, so all connections reuse the same buffer.
+ * Writes the MQTT packets that have collected for a connection in one system call. `length` is their total size. The OS
+ * usually accepts a write immediately, so all connections join their packets in the same buffer, `shared`, which saves
+ * an allocation per write.
  */
 export function writeJoined(connection: Connection, packets: readonly Uint8Array[], length: number): void {
   const [first] = packets;
