@@ -1,3 +1,9 @@
+/**
+ * Wires up the routing and session components of one node's MQTT broker, for the constructor of `Broker`. A message
+ * takes two paths: over the event bus to programs and connected clients (`BusRoutes`), and to the nodes that store
+ * persistent sessions and retained messages (`BrokerCluster`). The components depend on each other in cycles, so many
+ * callbacks here refer to one that is created further down.
+ */
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Logger } from '../../base/logger.js';
 import type { DurablePublisher } from '../../state/sinks/api.js';
@@ -26,6 +32,7 @@ interface PartsDeps extends BrokerClusterDeps {
   readonly bus: BusApi & DirectTopicsDeps['bus'];
   readonly logger: Logger;
   readonly durablePublisher?: DurablePublisher | undefined;
+  /** Whether no other node is in the cluster. */
   readonly isAlone: () => boolean;
 }
 
@@ -77,8 +84,9 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
       onIncoming: () => undefined,
       onDropped: ({ clientId }, { message }, why) => reports.drop(why, clientId, message.topic),
     },
-    // MQTT 5 can report a failed handler to the client. Making it resend would block it if the failure is permanent, as
-    // it is for a dead letter.
+    // `level` is the client's protocol version. An MQTT 5 client gets a reason code if a handler of its message fails,
+    // and is not made to resend: a permanent failure, such as a dead letter, would block it. Older versions have no
+    // reason codes, so `resends` makes their clients resend for a limited time.
     publish: (message, level) =>
       level === 5 ? routes.publish(message) : resends.mapOutcome(message, routes.publish(message)),
     share: (text, message, tried) => void shared.route(text, message, tried),

@@ -20,8 +20,12 @@ export interface BrokerService {
 }
 
 /**
- * Registers the broker's service for operators, and its readiness check. Brokers also discover each other through this
- * service, so it MUST run from before the broker's `whenReady` until after its `stop`.
+ * Registers the RPC service behind the commands `scalebus client` and `scalebus retained`, and the broker's readiness
+ * check. It also registers the evacuation, which moves the broker's clients to other nodes before this one stops.
+ * `closePorts` stops the listeners from accepting connections, and leaves existing ones open.
+ *
+ * Brokers also discover each other through this service, so it MUST run from before the broker's `whenReady` until
+ * after its `stop`.
  */
 export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Promise<void>): BrokerService {
   const evacuation = new Evacuation(node, broker, closePorts);
@@ -62,6 +66,10 @@ export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Pr
   };
 }
 
+/**
+ * Fetches the accounts that have recently lost a permission from a broker that has just appeared, and schedules a check
+ * of their sessions. This node may have started after those changes. `account[0]` is the user name.
+ */
 async function fetchChangedAccounts(
   node: HostNode,
   other: string,
@@ -128,8 +136,13 @@ function createHandlers({ admin }: Broker, changed: ChangedAccounts): Omit<Handl
   };
 }
 
+/** The names of the MQTT versions, by the protocol level in CONNECT. */
 const versions: Readonly<Record<number, string>> = { 3: '3.1', 4: '3.1.1', 5: '5' };
 
+/**
+ * Parses the input of a list method: a client id or topic filter, and the key after which the page begins. An empty
+ * `after` means the first page, and an empty client id means all clients.
+ */
 function readListQuery(input: unknown): [text: string, after: string] {
   const [text, after] = [input].flat();
   return [checkString(text), typeof after === 'string' ? after : ''];

@@ -1,3 +1,10 @@
+/**
+ * A client may connect to any node, so the cluster must agree on which connection has its client id. Client ids are
+ * hashed into _slots_, and the node that owns a slot records their connections, wills and persistent sessions. This
+ * file is the other end, on the node of the connection. It sends _commands_ such as `open` and `close` to the slot, and
+ * receives _notices_ from it, such as a packet to send or an order to disconnect. The handshake of each client calls it
+ * before CONNACK.
+ */
 import { toMonotonicMs } from '../../base/clock.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { WindowLimit } from '../../base/time/rate-limit.js';
@@ -29,9 +36,12 @@ export interface OpenSessionRequest extends Pick<ConnectionRecord, 'user' | 'rem
   readonly isClean: boolean;
   readonly expiryMs: number;
   readonly will: WillFields | undefined;
-  /** Authorizes the subscriptions of a persistent session before the client gets their messages. */
+  /**
+   * Set if an external authorizer decides the client's permissions. It checks the subscriptions of a persistent session
+   * before the client gets their messages.
+   */
   readonly asked?: AuthorizerPermissions | undefined;
-  /** Whether the client has already closed its side. See `PacketConnection.wasClosedByPeer`. */
+  /** Whether the client has already closed its side. A busy node may process that close much later. */
   readonly isClosing?: () => boolean;
 }
 
@@ -146,8 +156,8 @@ export class BrokerSessions {
       await nextTurn(clock);
       await sleep(clock, 1);
     }
-    // Discard the notices for the tentative id. A `check` may have listed it, and the slot disconnects ids that it has
-    // not recorded.
+    // Discard the notices for the tentative id. This node may have reported that id in a `check`, its list of
+    // connections for the slot, and the slot disconnects ids that it has not recorded.
     connection.entry = [];
     if (connection.isAbandoned || !this.#mayWait) return this.#onOpened(connection, done(codes.unavailable), onOpened);
     this.#byId.delete(opening.connection.id);
@@ -181,6 +191,7 @@ export class BrokerSessions {
     return this.#findEntry(connection)?.session;
   }
 
+  /** Lists this node's connections in a slot, so that the slot can compare them with its records. */
   connectionsOf(slot: number): readonly ConnectionRef[] {
     return Array.from(this.#bySlot[slot] ?? [], ({ clientId, connection }) => ({
       clientId,
@@ -188,6 +199,7 @@ export class BrokerSessions {
     }));
   }
 
+  /** Called when the slot has no record of this connection's client id. */
   onUnknown(connection: string): void {
     this.#endWait(connection);
     this.#findEntry(connection)?.recordAgain();

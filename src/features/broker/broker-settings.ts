@@ -1,3 +1,7 @@
+/**
+ * Validates the options of an MQTT broker, and decides for each of its listeners who may connect. A _listener_ is one
+ * address on which the broker accepts clients. A _login_ is one authentication method, such as a password file or JWT.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { optionError, withoutUndefined } from '../../base/option-checks.js';
 import type { Resolved } from '../../config/field.js';

@@ -54,12 +54,17 @@ export interface BrokerDeps {
   readonly counters: BrokerCounters;
   /** Histogram of the time from a message to its acknowledgement. */
   readonly acknowledgements?: Latency | undefined;
+  /** The node's health warnings, which `scalebus status` shows. */
   readonly concerns: NodeHealth;
   readonly otherNodes: OtherNodes;
   /** The replication setting of the node. */
   readonly copies?: ReplicationFactor | undefined;
-  /** Delivers messages to sinks. Only set on a node with replication. */
+  /**
+   * Delivers messages to sinks: the streams, rules and bridges for which an acknowledgement waits. Only set on a node
+   * with replication.
+   */
   readonly durablePublisher?: DurablePublisher | undefined;
+  /** The gate of the first listener. A gate checks the logins and permissions of one listener's clients. */
   readonly gate: ClientGate;
   /** Per-user quotas. If undefined, only the option `quotas` applies. */
   readonly users?: UserQuotas;
@@ -87,6 +92,7 @@ export class Broker implements PacketOwner {
   readonly #deps: BrokerDeps;
   readonly #context: BrokerContext;
   readonly #parts: BrokerParts;
+  /** How sessions are replicated. _Strict_ sessions never have two owners, and are unavailable without a majority. */
   readonly #keeping: SessionReplication;
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
@@ -137,13 +143,17 @@ export class Broker implements PacketOwner {
     return beginHandshake(this.#context, packet, connection, this.#closed);
   }
 
-  /** Returns the packet handler for a listener with its own gate, which MUST be a sibling of the broker's gate. */
+  /**
+   * Returns the packet handler for a listener with its own gate, which checks its logins and permissions. That gate
+   * MUST be a sibling of the broker's gate, so that they share the deny list. `mountPoint` is the listener's topic
+   * prefix.
+   */
   withGate(gate: ClientGate, mountPoint?: string): PacketOwner {
     const context = { ...this.#context, gate, mountPoint };
     return { onConnect: (packet, connection) => beginHandshake(context, packet, connection, this.#closed) };
   }
 
-  /** The slots that this node owns. */
+  /** The slots that this node owns. A slot is one hash partition of the cluster's sessions and retained messages. */
   get slots(): BrokerParts['cluster']['slots'] {
     return this.#parts.cluster.slots;
   }
@@ -174,7 +184,8 @@ export class Broker implements PacketOwner {
   }
 
   /**
-   * Disconnects the clients on the deny list and drops their wills. Also deletes the sessions of those that it bans.
+   * Disconnects the clients on the deny list and drops their wills. Also deletes the sessions of banned clients, which
+   * are those whose id or user is denied permanently.
    */
   enforceDenyList(): void {
     this.endStored('will', this.#isDenied);

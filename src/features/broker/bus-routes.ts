@@ -1,3 +1,11 @@
+/**
+ * Connects the MQTT broker to the event bus, on which the MQTT topic `a/b` is `/mqtt/a/b`.
+ *
+ * A _program_ is application code that uses the bus directly, and the _intake_ is the subscription through which the
+ * brokers receive its messages. A _sink_ is a stream, rule or bridge that must have a message before it is
+ * acknowledged; only a node with replication waits for sinks (`durablePublisher`). An `Outcome` is the MQTT reason code
+ * for the acknowledgement, or a promise of it. `codes.busy` makes the client resend.
+ */
 import { after, type Clock, type MonotonicMs } from '../../base/clock.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { ClusterError } from '../../base/errors.js';
@@ -29,6 +37,7 @@ export interface BusRoutesDeps {
   readonly bus: BusApi;
   readonly clock: Clock;
   readonly reports: ClientReports;
+  /** Whether no other node is in the cluster. */
   readonly isAlone: () => boolean;
   readonly durablePublisher: DurablePublisher | undefined;
   readonly confirm: 'delivered' | 'handled';
@@ -67,7 +76,7 @@ export class BusRoutes {
    */
   readonly #slices: SliceQueue;
   #isStopped = false;
-  /** The ids of recently routed job messages, for deduplication. */
+  /** The ids of recently routed messages that may be published more than once, such as wills, for deduplication. */
   readonly #ids = new BoundedMap<string, true>(idsMax);
   /**
    * Cache from bus topic to MQTT topic. The router then gets the same string instance, which it need not hash again.
@@ -95,9 +104,7 @@ export class BusRoutes {
     this.#interest = new Interest(deps, (event) => this.#onEvent(event));
   }
 
-  /**
-   * Starts taking the messages of programs. The group is `local-first`, so a node with a broker always picks its own.
-   */
+  /** Starts the intake. Its group is `local-first`, so a program on a node with a broker always uses that broker. */
   start(): void {
     // The bus logs every handler error, so a refusal is thrown only if the publisher waits for the handler.
     const awaited: SinkOptions = { [awaitedHandler]: (event) => this.#onIntake(event)?.then(throwRefusal) };
@@ -187,8 +194,8 @@ export class BusRoutes {
   }
 
   /**
-   * Adds or replaces a non-shared subscription. Resolves when every node knows it, or returns `undefined` if they
-   * already do.
+   * Adds or replaces a non-shared subscription. `isNew` is false if the session already had this filter. Resolves when
+   * every node knows the subscription, or returns `undefined` if they already do.
    */
   subscribe(session: ClientSession, subscription: Subscription, isNew: boolean): Promise<void> | undefined {
     this.#router.add(session, subscription);
@@ -285,6 +292,10 @@ export class BusRoutes {
     this.#intake?.stop();
   }
 
+  /**
+   * Publishes through the bus's fast path (`forwarding`) if possible, on which many messages share one confirmation.
+   * With `isConfirmed`, the outcome waits until the other nodes have the message.
+   */
   #send(busTopic: string, message: Message, options: PublishOptions, isConfirmed: boolean): Outcome {
     const { bus, confirm } = this.#deps;
     const sent =
@@ -315,7 +326,10 @@ export class BusRoutes {
     return outcome.reached + reached > 0 ? codes.success : codes.noSubscribers;
   }
 
-  /** The general path, without forwarding: publishes with a separate confirmation, if `confirmation` requests one. */
+  /**
+   * The general path, without `bus.forwarding`. The message gets a confirmation of its own, unless `confirmation` is
+   * undefined.
+   */
   #sendAlone(
     busTopic: string,
     message: Message,
@@ -465,8 +479,9 @@ function receiptToCode({ local, nodes, groups }: Receipt, reached: number): numb
 }
 
 /**
- * Maps a failed confirmation to a reason code. A lost node, a timeout and a full queue are transient, and give `busy`.
- * Only its error can show that a handler's failure is permanent. See `Resends`.
+ * Maps a failed confirmation to a reason code, or returns `undefined` if nothing failed. A lost node, a timeout and a
+ * full queue are transient, and give `busy`. A failed handler gives `payloadInvalid` if its error says that the failure
+ * is permanent. Otherwise it gives `unspecified`, for which `Resends` may have the message resent.
  */
 function findFailure({ missing, dropped }: ConfirmReport): number | undefined {
   if (dropped > 0 || missing.some(({ why }) => why !== 'handler-failed')) return codes.busy;
@@ -488,8 +503,8 @@ function toRefusal({ code }: ClusterError): number {
 }
 
 /**
- * Whether a message may linger for batching. An MQTT 5 request or response must not, because somebody is waiting for it
- * and it may pass through a rule or a bridge.
+ * Whether a message may linger, that is, wait briefly to share a batch with others on its way to the sinks. An MQTT 5
+ * request or response must not, because somebody is waiting for it and it may pass through a rule or a bridge.
  */
 function mayLinger({ pace }: DurablePublisher, { publisher, properties }: Message): boolean {
   if ((properties?.responseTopic ?? properties?.correlationData) === undefined) {

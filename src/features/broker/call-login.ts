@@ -1,3 +1,9 @@
+/**
+ * Protects the MQTT broker from faulty authentication code. A _login_ is a function that checks a CONNECT: a built-in
+ * method, or a _hook_ that the application supplies. It returns `next` to pass the client on to the next login, or an
+ * _admission_, which admits or refuses the client and may include functions that decide its permissions. `ClientGate`
+ * runs every login through this file.
+ */
 import { readField } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { ConnectAttempt } from '../devices/api/device.js';

@@ -1,3 +1,8 @@
+/**
+ * Checks the messages and wills of MQTT clients against the features that the broker's options disable (`qosMax`,
+ * `retainAvailable`), and decides whether a client's permissions allow its will. A `Principal` is the authenticated
+ * client with its permissions.
+ */
 import type { Principal } from '../../cluster/access/principal.js';
 import { isBridgeStateTopic } from '../../cluster/access/system-names.js';
 import type { MessageFields } from '../../io/mqtt/machine/message.js';
@@ -62,8 +67,10 @@ export function judgeWill(
 }
 
 /**
- * Checks a will again when its connection ends, and returns true if it is dropped. Only permissions by device label are
- * checked: all others change with a revocation, and an authorizer's cached result has expired by then.
+ * Checks a will again when its connection ends. Returns true, and reports it, if the will must be dropped. Only a
+ * client whose permissions are limited to certain devices is checked, because those devices may have lost a label
+ * meanwhile. Any other change of permissions revokes the login, and an external authorizer's cached decision has
+ * expired by then.
  */
 export function dropLostWill({ connect: { will }, principal, clientId, context }: EndedClient): boolean {
   if (will === undefined || principal.scope.devices === undefined) return false;

@@ -8,7 +8,10 @@ import { busRootOf, findTenant, toOwnName, stripTenantPrefixes } from '../../bas
 
 type ClientFields = Readonly<Record<string, unknown>>;
 
-/** Called when a client has connected or disconnected. */
+/**
+ * Called when a client has connected or disconnected. `hasTenant` is true for a tenant's client, and `createFields`
+ * builds the details of the event on demand.
+ */
 export type OnPresence = (isOnline: boolean, hasTenant: boolean, createFields: () => ClientFields) => void;
 
 /**

@@ -1,3 +1,12 @@
+/**
+ * Decides whether a new MQTT connection may become a client of the broker.
+ *
+ * The _gate_ is the per-listener object that checks logins, and it returns a `Principal` with the client's permissions.
+ * An _authorizer_ is an external service that decides permissions instead (`asked`). The _login queue_ limits how many
+ * connections are authenticated concurrently. A _backlog_ consists of packets that were received but not processed yet;
+ * a client that _hangs up_ closes its connection while it has one. A `Holding` charges the connection's resources to
+ * the quotas of its user.
+ */
 import { type ConnectPacket, type MqttLevel, noProperties, type Properties } from '../../io/mqtt/machine/packets.js';
 import { type ConnectResult, readConnect } from '../../io/mqtt/machine/read-connect.js';
 import { matchesPayloadFormat, readPacket } from '../../io/mqtt/machine/read-packet.js';
@@ -36,7 +45,7 @@ import { TopicMount } from './topic-mount.js';
 
 /**
  * Closed connections with packets that are not processed yet, by user and client id. Those packets may include a
- * DISCONNECT that the slot has not seen, so a takeover would wrongly publish the will.
+ * DISCONNECT that the node of the session has not seen, so a takeover would wrongly publish the will.
  */
 export type ClosedConnections = Map<string, ClientHandshake>;
 
@@ -60,13 +69,18 @@ export class ClientHandshake implements PacketHandlers {
   readonly #connection: PacketConnection;
   readonly #closed: ClosedConnections;
   #clientId = '';
+  /** The user properties of the will, encoded to save memory. */
   #willPairs: PackedUserProperties | undefined;
+  /** Adds and removes the topic prefix of the client's tenant and listener. Undefined if there is no prefix. */
   #mount: TopicMount | undefined;
   /** The entry in the login queue, while this connection waits there or is being checked. */
   #login: PendingLogin | undefined;
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
-  /** Buffers packets ahead of the client if an authorizer decides its permissions, or if its login has a rate limit. */
+  /**
+   * Buffers packets before they reach `#client`. Set if an authorizer decides the client's permissions, or if its login
+   * has a rate limit or a tenant.
+   */
   #buffering: BufferingConnection | undefined;
   /** Cancels the opening of the session. Set only while that is in progress. */
   #abandon: (() => void) | undefined;
@@ -423,8 +437,8 @@ export class ClientHandshake implements PacketHandlers {
   ): string | undefined {
     const { filter, group } = subject;
     if (!this.#context.gate.mayJoin(user, group)) return 'its group now belongs to other users';
-    // Such a filter can stay, because each message is checked on delivery. A group member cannot: it would take
-    // messages from the other members and then drop them.
+    // A non-shared filter can stay if the client's reads are restricted, because each message is then checked on
+    // delivery. A group member cannot: it would take messages from the other members and then drop them.
     if (group === undefined && !principal.readsAllMqtt) return undefined;
     const isAllowed = this.#mount?.has(filter) !== false && principal.allows('mqtt-subscribe', subject);
     return isAllowed ? undefined : 'its stored session has a filter that it may not subscribe to';

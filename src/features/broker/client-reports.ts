@@ -23,7 +23,11 @@ interface Tally {
   loggedAt: number;
 }
 
-/** Counts, logs and records everything that the broker drops or refuses for a client. */
+/**
+ * Counts, logs and records everything that the broker drops or refuses for a client, so that an operator can find out
+ * why a message is missing. A _report_ here is the tally of one kind of incident for one client id, with the reason and
+ * topic of the last one. `scalebus client info` shows these reports.
+ */
 export class ClientReports {
   readonly #deps: ClientReportsDeps;
   readonly #byClient = new BoundedMap<string, Tally[]>(clientsMax);

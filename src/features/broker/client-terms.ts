@@ -1,3 +1,8 @@
+/**
+ * Negotiates the _terms_ of an MQTT connection: the limits and timeouts that result from the client's CONNECT and the
+ * server's options. It also builds the CONNACK properties that announce them, and the packets whose contents depend on
+ * them. The broker and the MQTT gateway both use it. Section numbers refer to the MQTT specification.
+ */
 import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { findReasonString } from '../../io/mqtt/machine/reason-strings.js';
@@ -9,7 +14,9 @@ import { variableIntegerLength, writeReason } from '../../io/mqtt/machine/write-
 
 /** The negotiated parameters of one connection. */
 export interface ClientTerms {
+  /** The protocol level: 3 is MQTT 3.1, 4 is MQTT 3.1.1, and 5 is MQTT 5. */
   readonly level: MqttLevel;
+  /** True if the client is another broker that uses the bridge protocol of mosquitto. */
   readonly isBridge: boolean;
   readonly receiveMax: number;
   /** The largest packet that the client accepts, with its header. */
@@ -19,7 +26,9 @@ export interface ClientTerms {
   /** Whether the client accepts reason strings. */
   readonly wantsReasons: boolean;
   readonly keepAliveMs: number;
+  /** The client is disconnected when it has sent nothing for this long. */
   readonly silenceMs: number;
+  /** How long the session outlives the connection. With 0, it ends with the connection. */
   readonly expiryMs: number;
 }
 

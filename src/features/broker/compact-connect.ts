@@ -12,8 +12,8 @@ import { writeProperties } from '../../io/mqtt/machine/write-packet.js';
 export interface PackedUserProperties {
   readonly bytes: Uint8Array;
   /**
-   * True if the decoded properties are large. The heap guard drops such a will, because publishing thousands of them
-   * would fill the heap that it is trying to free.
+   * True if the decoded properties are large. When the node closes the connection to free memory, it drops such a will,
+   * because publishing thousands of them would fill the heap even more.
    */
   readonly isHeavy: boolean;
 }

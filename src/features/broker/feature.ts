@@ -6,7 +6,11 @@ import { resources } from '../../state/resources/feature.js';
 import { sinks } from '../../state/sinks/feature.js';
 import { devices } from '../devices/feature.js';
 
-/** The MQTT broker and the small MQTT gateway. A node may have several, which programs and resources create. */
+/**
+ * Declares the MQTT broker feature, which also includes the MQTT gateway: a small listener only for devices, which
+ * stores no sessions and routes nothing between clients. A node may run several of either, created by programs or by
+ * resources (configuration documents in the registry).
+ */
 export const broker = defineFeature({
   name: 'broker',
   uses: [placement, registry, resources, sinks, devices],

@@ -1,3 +1,14 @@
+/**
+ * The inbound half of a broker client: it takes each PUBLISH from the socket to its acknowledgement.
+ *
+ * If the broker also serves devices, each message is offered to the _device gateway_ (`device`), which decodes it into
+ * a device event. The gateway's result is `decoded`, and a message that is not for the gateway is _plain_. A persistent
+ * session is stored in a _slot_, a partition of the sessions that any node may own. The _heap guard_ refuses work of
+ * the logins that would fill the node's memory.
+ *
+ * A packet handler returns `more` to continue reading, `wait` to pause until `proceed`, or `stop` if the connection has
+ * ended.
+ */
 import { emptyBytes } from '../../base/bytes.js';
 import { after, type CancelTimer, type MonotonicMs } from '../../base/clock.js';
 import { atGridBefore } from '../../base/time/grid.js';
@@ -32,6 +43,7 @@ export interface ClientPartDeps {
   readonly terms: ClientTerms;
   readonly principal: Principal;
   readonly user: string | undefined;
+  /** Charges the connection's resources to the quotas of its user or tenant. */
   readonly holding: Holding;
   /** Read check for each message. Undefined if the client may read everything that its subscriptions match. */
   readonly mayRead: Subscription['mayRead'];
@@ -197,6 +209,10 @@ export class IncomingMessages {
     return this.isFull ? 'wait' : 'more';
   }
 
+  /**
+   * Whether a message must wait before it is published: the device directory may still refuse it, or an earlier message
+   * is still waiting.
+   */
   get #mustSerialize(): boolean {
     return this.#deps.device?.isChecking === true || this.#lastTurn !== undefined;
   }
@@ -296,7 +312,8 @@ export class IncomingMessages {
     const { holding, entry, terms } = this.#deps;
     const { usage, payer } = holding;
     if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
-    // The heap guard stops a login for its own queues first, and for those of others only when they are full.
+    // The heap guard refuses a message that may be queued as soon as the queues of the publisher's own login are large.
+    // It refuses one because of the queues of other logins only when the node is out of capacity.
     const isHeavy = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
     if (isHeavy) usage.refuseByHeap(payer);
     if (isHeavy || (qos > 0 && entry.isHeld(topic, payer.owner))) return terms.level === 5 ? codes.quota : codes.busy;
@@ -334,6 +351,10 @@ export class IncomingMessages {
     context.reports.add('messagesRefused', session.clientId, why, topic);
   }
 
+  /**
+   * Converts a packet to a message. With `isCharged`, the message will be stored as retained or delayed, and names the
+   * user whose quota pays for it.
+   */
   #toMessage({ payload, qos, retain, properties }: PublishPacket, topic: string, isCharged = retain): Message {
     const { session, context } = this.#deps;
     const { messageExpiry } = properties;

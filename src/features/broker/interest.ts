@@ -5,9 +5,13 @@ import { withoutQueue } from './waiting-events.js';
 import { filterToPattern } from '../../io/mqtt/machine/topic-map.js';
 
 /**
- * Maintains the single bus subscription that covers the filters of all local clients. To keep it small, it uses only
- * the first levels of each filter, and fewer levels when there are many distinct patterns. Other nodes learn the
- * complete filters separately, mostly as hashes.
+ * Makes the bus deliver to this node the messages that its MQTT clients have subscribed to. `BusRoutes` adds and
+ * removes their filters, and this class maintains one bus subscription that covers them all. A _filter_ is an MQTT
+ * topic filter, and a _pattern_ is its equivalent on the bus.
+ *
+ * To keep the subscription small, it uses only the first levels of each filter, and fewer levels when there are many
+ * distinct patterns. With two levels, for example, `car/1/door` and `car/1/speed` share one pattern. Other nodes learn
+ * the complete filters separately, mostly as hashes, so that they can send less.
  */
 export class Interest {
   readonly #bus: BusApi;
@@ -143,8 +147,9 @@ export class Interest {
   }
 
   /**
-   * Updates the subscription. An update processes all patterns, so after `updatesPerTurn` of them it matches every
-   * topic until the turn ends.
+   * Updates the subscription. An update processes all patterns, so after `updatesPerTurn` of them the subscription uses
+   * the widest patterns until the turn of the event loop ends. `isNewRoot` is true if one of those widest patterns is
+   * new.
    */
   #change(isNewRoot: boolean): void {
     if (this.#updates === 0) this.#clock.afterTurn(() => this.#endTurn());

@@ -1,3 +1,8 @@
+/**
+ * Lets an operator run an MQTT broker or gateway from a _resource_: a configuration document in the registry, which
+ * nodes start, update and stop. The _kind_ of a resource, here `mqtt-broker` or `mqtt-gateway`, says how. An update
+ * closes the listener and opens it with the new options, and returns to the old options if that fails.
+ */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -71,7 +76,10 @@ function readFields(group: Group, document: ResourceDocument, variables: Variabl
   return readDocument(group, document, { variablePrefix: 'BROKER_', variables });
 }
 
-/** Returns the options with `protocol` and `authenticate` replaced by the exports of the modules that they name. */
+/**
+ * Returns the options with `protocol` and `authenticate` replaced by the exports of the modules that they name.
+ * `codeKey` is the secret that a node needs to run code from resources.
+ */
 async function withCode(
   given: Options,
   node: HostNode,
@@ -107,8 +115,8 @@ async function openBroker(node: HostNode, given: Options, { fields, texts, files
   const remove = async (): Promise<void> =>
     directory === undefined ? undefined : rm(directory, { recursive: true, force: true });
   /**
-   * Resolves the attached files in the options of the broker or of one listener. `written` holds that part of the
-   * document twice: with the contents of files, and as raw source.
+   * Resolves the attached files in the options of the broker or of one listener. `written` holds two versions of that
+   * part of the document: first with the contents of the files inserted, and then as typed, with their names.
    */
   const withFiles = async (options: Options, written: readonly unknown[]): Promise<Options> => {
     const result = { ...(await withPath(options, 'aclFile')) };

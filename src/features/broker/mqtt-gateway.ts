@@ -1,3 +1,8 @@
+/**
+ * The entry point of the MQTT gateway, a small alternative to the broker for nodes that only connect devices. It turns
+ * their messages into events and sends them commands. Unlike the broker, it stores no sessions or retained messages,
+ * and does not route messages between clients.
+ */
 import { type Address, findAddress } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 import { resolveMqttOptions } from './gateway/mqtt-options.js';

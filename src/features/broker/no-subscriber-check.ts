@@ -8,8 +8,12 @@ import type { BrokerCluster } from './cluster/broker-cluster.js';
 /** A connection's cached result for the topic of its last message. */
 export interface LastTopic {
   lastTopic: string | undefined;
-  /** The revision at which `isUnheard` was computed, or -1 if it was not. */
+  /**
+   * The revision at which `isUnheard` was computed, or -1 if it was not. The revision is a sum of counters, which grows
+   * whenever the receivers of some topic may have changed.
+   */
   lastRevision: number;
+  /** True if no connected client, bus subscriber, stream, rule or bridge receives the topic. */
   isUnheard: boolean;
 }
 
@@ -22,8 +26,8 @@ export interface NoSubscriberCheckDeps {
 }
 
 /**
- * Detects messages that have no receiver, so that they can skip routing. That is common for device reports, whose
- * consumers subscribe to the decoded event instead.
+ * Detects MQTT messages that nobody would receive, so that `SessionEntry.publish` can skip routing them. That is common
+ * for device reports, whose consumers subscribe to the decoded event instead of the MQTT topic.
  */
 export class NoSubscriberCheck {
   readonly #deps: NoSubscriberCheckDeps;
@@ -52,7 +56,8 @@ export class NoSubscriberCheck {
       last.isUnheard = busRoutes.hasNoSubscribers(topic);
       last.lastRevision = revision;
     }
-    // The result for slots is never cached, because a pause of this process makes all their routes uncertain.
+    // Persistent sessions and shared subscriptions are checked every time. After a pause of this process, its knowledge
+    // of them may be outdated, and `findSlots` detects that.
     return (
       last.isUnheard &&
       cluster.findSlots(topic, clock.now()).length === 0 &&

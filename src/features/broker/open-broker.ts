@@ -43,13 +43,18 @@ export interface BrokerPlan {
 
 /** The parts of a running broker. */
 export interface OpenBroker {
+  /** The gate of the first listener. All gates of a broker share its deny list. */
   readonly gate: ClientGate;
   readonly denials: SharedDenyList;
   readonly files: WatchedFiles;
   readonly listeners: readonly OpenListener[];
 }
 
-/** Creates and connects the parts of a broker. Its listeners open last. */
+/**
+ * Starts an MQTT broker on a node, for `createMqttBroker`. It creates a _gate_ for each listener, which checks the
+ * logins and permissions of its clients, and then the broker with its device gateway, metrics and RPC service. The
+ * listeners open last, once the broker is ready.
+ */
 export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const { node, settings, counters, onStop } = plan;
   checkMayAcknowledge(node);
@@ -143,6 +148,10 @@ function listAdvertised(listeners: readonly OpenListener[]): readonly string[] {
   return listeners.flatMap(({ scheme, advertised }) => (advertised === undefined ? [] : [`${scheme}://${advertised}`]));
 }
 
+/**
+ * Starts the device gateway, which turns the messages of the broker's clients into device events. Returns `undefined`
+ * unless the option `devices` enables it.
+ */
 async function openDevices(
   { node, settings, onStop }: BrokerPlan,
   users: UserQuotas,

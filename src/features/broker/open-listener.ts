@@ -23,6 +23,7 @@ export interface ListenerDeps {
   readonly parts: HostParts;
   readonly settings: BrokerSettings;
   readonly files: WatchedFiles;
+  /** Receives the CONNECT of each connection, and returns the handlers for its further packets. */
   readonly owner: PacketOwner;
   readonly logins: LoginQueue;
   readonly packetBytesMax: number;
@@ -40,7 +41,11 @@ export interface OpenListener {
   readonly stop: () => Promise<void>;
 }
 
-/** Starts one listener. Rejects with `address-in-use`, `unavailable` or `invalid-options`. */
+/**
+ * Starts one listener of a broker, that is, one address on which it accepts MQTT clients. Depending on the options, a
+ * connection first passes through _layers_ for the PROXY protocol, TLS and WebSocket, in that order. Rejects with
+ * `address-in-use`, `unavailable` or `invalid-options`.
+ */
 export async function openListener(listener: BrokerListener, deps: ListenerDeps): Promise<OpenListener> {
   const { parts, settings, packetBytesMax } = deps;
   const { clock, logger, metrics, deviceConnections, unread } = parts;

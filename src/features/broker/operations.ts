@@ -1,3 +1,9 @@
+/**
+ * Declares how operators manage MQTT clients, retained messages and the deny list. An _operation_ ties together the
+ * permission, HTTP route and CLI command of one action, and its _wire_ is the RPC method that carries it out on a node
+ * with a broker. Operations with the permission `members` are calls between brokers. The handlers are in
+ * `broker-service.ts` and `shared-deny-list.ts`.
+ */
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { textToTime, timeFromNow } from '../../base/date-text.js';

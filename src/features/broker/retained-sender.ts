@@ -49,7 +49,7 @@ export class RetainedSender {
 
   /**
    * Called when the connection has ended. A persistent session still gets the remaining messages, up to half of its
-   * queue.
+   * queue, and a clean session gets none.
    */
   end(): void {
     this.#remaining = this.#entry.isStored ? Math.floor(this.#context.limits.queueMax / 2) : 0;

@@ -1,5 +1,8 @@
 import { perNode } from '../../host/host-of.js';
 import type { Broker } from './broker.js';
 
-/** The brokers of a node that own slots. */
+/**
+ * The MQTT brokers that are running on a node. `tenant-part.ts` searches them for the sessions and stored messages of a
+ * tenant.
+ */
 export const runningBrokersOf = perNode('running brokers', () => new Set<Broker>());

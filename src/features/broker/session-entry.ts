@@ -1,3 +1,11 @@
+/**
+ * The interface through which a connected MQTT client publishes and subscribes.
+ *
+ * Client ids are hashed into _slots_. The node that owns a slot, often not this one, stores the persistent sessions of
+ * its ids, and other nodes change them by sending it commands through their `outbox`. A _sink_ is a stream, rule or
+ * bridge that must have a message before it is acknowledged. An `Outcome` is the reason code for the acknowledgement,
+ * or a promise of it; `codes.busy` makes the client resend.
+ */
 import { after, type Clock } from '../../base/clock.js';
 import { Delivery } from './machine/delivery.js';
 import type { SenderPace } from '../../state/sinks/api.js';
@@ -25,7 +33,10 @@ import type { LastTopic, NoSubscriberCheck } from './no-subscriber-check.js';
 export interface SessionClient {
   /** Accounts the connection's resources to its user. */
   readonly holding: Holding;
-  /** Whether the client may receive a message. See `Subscription`. */
+  /**
+   * Whether the client may receive a message on this topic. With `publisher`, it also returns false for a device's own
+   * message.
+   */
   mayRead(topic: string, publisher?: string): boolean;
   close(code: number, why: string): void;
   /** Called when the session may have capacity for more messages. */
@@ -41,13 +52,15 @@ export interface SessionDeps {
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
+  /** Detects messages that nobody would receive, so that they skip routing. */
   readonly unheard: NoSubscriberCheck | undefined;
   /** True if the acknowledgement of a stored QoS 2 message also waits for its sinks. */
   readonly awaitsJobs: boolean;
+  /** Decides whether a client's messages may wait briefly to be batched on their way to the sinks. */
   readonly pace: SenderPace | undefined;
   /** Publishes a client's message. `level` is the client's protocol level. */
   readonly publish: (message: Message, level: number) => Outcome;
-  /** Passes a message of a shared subscription to another member. */
+  /** Passes a message of the shared subscription `shared` to a member whose client id is not in `tried`. */
   readonly share: (shared: string, message: Message, tried: readonly string[]) => void;
 }
 
@@ -75,7 +88,10 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   readonly #deps: SessionDeps;
   readonly #opening: OpenCommand;
   readonly #client: SessionClient;
-  /** State from which `findMessageId` derives ids. Only set for a strict persistent session. */
+  /**
+   * Counts how often each packet identifier was reused, from which `findMessageId` derives ids. Only set for a
+   * persistent session in a cluster with strict replication.
+   */
   #uses: PacketUses | undefined;
   #hasEnded = false;
   /** Number of shared subscriptions. */
@@ -136,14 +152,17 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   }
 
   /**
-   * Returns the id of the QoS 2 message with this packet identifier, which is the same for its retransmissions. Only a
-   * strict persistent session has such ids.
+   * Returns a deduplication id for the QoS 2 message with this packet identifier, which is the same for its
+   * retransmissions. Returns `undefined` unless the session is persistent and replication is strict.
    */
   findMessageId(qos: number, packetId: number): string | undefined {
     return qos === 2 && this.#uses !== undefined ? nameMessage(this.#uses, packetId) : undefined;
   }
 
-  /** Whether publishers on this topic are held back. See `HeldTopics.has`. */
+  /**
+   * Whether messages on this topic from the quota owner `owner` must not be acknowledged now, because a persistent
+   * session that subscribes to it is out of capacity on its node.
+   */
   isHeld(topic: string, owner: string): boolean {
     return this.#deps.cluster.held.has(topic, owner);
   }
@@ -218,7 +237,10 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     return this.#unannounced?.length ?? 0;
   }
 
-  /** Stops the client's last message from lingering, because live subscribers are waiting for its outcome. */
+  /**
+   * Sends the client's last message to its sinks without waiting for a batch, because live subscribers are waiting for
+   * its outcome.
+   */
   hurry(): void {
     this.#deps.pace?.hurry(this.session.clientId);
   }
@@ -362,6 +384,10 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     );
   }
 
+  /**
+   * Waits for the slot's response, and disconnects the client if it is a refusal. If the response has a route, which is
+   * the set of filters that the slot needs messages for, it also waits until every broker knows that route.
+   */
   async #confirm(request: Promise<SlotResponse>): Promise<void> {
     const response = await request;
     if (response.kind !== 'done') return;

@@ -13,7 +13,11 @@ import type { HostNode } from '../../host/host-node.js';
 import type { DenyReport } from './admin-rows.js';
 import { denyContract as contract } from './operations.js';
 
-/** Replicates the deny list between all brokers, and persists the local replica. */
+/**
+ * Replicates the deny list, which names the MQTT clients that may not connect, between all brokers, and persists the
+ * local replica. A change is broadcast immediately. Brokers also compare the digests of their lists, and fetch a list
+ * that differs, so that a broker catches up on changes that it has missed.
+ */
 export class SharedDenyList {
   readonly #node: HostNode;
   readonly #list: DenyList;
@@ -65,12 +69,14 @@ export class SharedDenyList {
     throw new ClusterError('invalid-options', 'the end of an entry of the deny list must be in the future');
   }
 
+  /** Removes an entry by writing a tombstone, which is a record with `untilMs: 0`. */
   async allow({ by, value }: DenyTarget): Promise<DenyReport> {
     const record = this.#list.createRecord({ by, value, untilMs: 0 });
     if (this.#list.has(record)) return this.#change(record);
     throw new ClusterError('invalid-options', `the deny list has no entry for ${by} ${value}`);
   }
 
+  /** Broadcasts a record. `missing` lists the brokers that have not confirmed it. */
   async #change(record: DenyRecord): Promise<DenyReport> {
     return { missing: await this.#map.broadcast(record) };
   }

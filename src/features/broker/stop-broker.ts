@@ -15,7 +15,8 @@ export async function stopBroker(
   if (writing !== undefined) await writing;
   if (cluster.peers.others.size > 0) await cluster.leave();
   await moveClients(cluster, clients, context, mover);
-  // Flush the outbox. If the slots do not get the last commands in time, they treat these clients as lost.
+  // Wait until the outbox has delivered the `close` commands of these clients to the nodes that record their
+  // connections. Otherwise those nodes treat the clients as lost.
   const untilMs = clock.now() + lastCommandsMs;
   while (cluster.isReady && !cluster.outbox.isEmpty && clock.now() < untilMs) await sleep(clock, checkMs);
   await cluster.leave();
@@ -26,9 +27,10 @@ export async function stopBroker(
 }
 
 /**
- * Disconnects the clients that no `Evacuation` has moved, in steps, so that they do not all reconnect together. QoS 0
- * messages are never resent, so a client with a backlog stays until it is processed, or until `backlogMs` after the
- * last step.
+ * Disconnects the clients that were not moved to other nodes before the stop, in steps, so that they do not all
+ * reconnect together. QoS 0 messages are never resent, so a client with a backlog of unprocessed packets stays until it
+ * is processed, or until `backlogMs` after the last step. `unfinished` has the senders of QoS 0 messages that are
+ * accepted but not yet routed.
  */
 async function moveClients(
   { peers }: BrokerParts['cluster'],

@@ -16,6 +16,7 @@ import { sleep } from '../../base/time/waiting.js';
 /** A SUBSCRIBE in progress, with the results of the filters that are processed so far. */
 interface OpenRequest {
   readonly packet: SubscribePacket;
+  /** The SUBACK code of each processed filter: its granted QoS, or the reason code of its refusal. */
   readonly granted: number[];
   readonly added: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[];
 }
@@ -51,8 +52,12 @@ function findRefusalReason(code: number): string {
 }
 
 /**
- * Handles SUBSCRIBE and UNSUBSCRIBE for one client, and starts the delivery of retained messages. Long requests are
- * processed in chunks.
+ * Handles SUBSCRIBE and UNSUBSCRIBE for one client of the broker, and starts the delivery of retained messages. A
+ * request with many filters is processed in chunks, so that it does not block the event loop.
+ *
+ * The response waits until the change is in effect in the cluster. A new subscription is then _announced_ with a
+ * `subscribed` event on the bus. A handler returns `more` to continue reading, `wait` to pause until the response, or
+ * `stop` if the client was disconnected.
  */
 export class SubscriptionRequests {
   /** True while a request has no response yet, so the next packet must wait. */
@@ -112,7 +117,8 @@ export class SubscriptionRequests {
     const filtersMax = findPacketFiltersMax(context.limits);
     const from = granted.length;
     const end = from < filtersMax ? Math.min(from + chunkFiltersMax, filtersMax) : from + chunkRefusalsMax;
-    // New filters of a persistent session, which its slot counts only later.
+    // New filters of a persistent session. They count towards the quota only once the node that stores the session has
+    // them.
     let uncounted = 0;
     for (const requested of filters.slice(from, end)) {
       const subscription =
@@ -221,7 +227,11 @@ export class SubscriptionRequests {
     this.#deps.client.proceed();
   }
 
-  /** Validates and authorizes a filter. Returns its subscription, or the reason code of a refusal. */
+  /**
+   * Validates and authorizes a filter. Returns its subscription, or the reason code of a refusal. `id` is the
+   * Subscription Identifier, and `uncounted` is the number of earlier filters in this chunk that the quota does not
+   * include yet.
+   */
   #toSubscription(
     requested: SubscribeFilter,
     id: number | undefined,
@@ -248,6 +258,10 @@ export class SubscriptionRequests {
     return { text: requested.filter, filter, group, qos: granted, noLocal, retainAsPublished, id, mayRead };
   }
 
+  /**
+   * Sends the retained messages according to the Retain Handling option: 0 always, 1 only for a new subscription, and 2
+   * never.
+   */
   #sendRetained(subscription: Subscription, handling: 0 | 1 | 2, isNew: boolean): void {
     // A shared subscription gets no retained messages (4.8.2).
     if (subscription.group !== undefined || handling === 2 || (handling === 1 && !isNew)) return;

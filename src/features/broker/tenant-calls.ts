@@ -1,3 +1,8 @@
+/**
+ * Confines the broker's administrative operations to the caller's tenant, a customer who must see nothing of the
+ * others. In the cluster, the client ids and topics of a tenant include its name. Each `TenantCall` adds that name to
+ * the input of an operation, removes it from the output, and drops the items of other tenants.
+ */
 import { findOwnName, mqttRootOf, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { ShownClient, ShownRetained } from './admin-rows.js';

@@ -10,7 +10,11 @@ import { delayedKeyPrefix, findDelayedTopic } from './machine/slot/slot-delayed.
 import { brokerContract } from './operations.js';
 import { runningBrokersOf } from './running-brokers.js';
 
-/** Finds the MQTT data of tenants: sessions with their wills and queues, and retained and delayed messages. */
+/**
+ * Finds the MQTT data of tenants on this node, so that a tenant's storage can be measured and its data deleted with it:
+ * sessions with their wills and queues, and retained and delayed messages. Each item is reported to `search` with a
+ * function that removes it.
+ */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     for (const broker of runningBrokersOf(host)) await searchSlots(host, broker, search);
@@ -18,6 +22,10 @@ export function extend(host: FeatureHost): TenantPart {
   };
 }
 
+/**
+ * Searches the slots that this node owns. A slot is one hash partition of the broker's records. The first character of
+ * a record's key is its kind, and the rest is its client id or topic.
+ */
 async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantSearch): Promise<void> {
   const visit = shareTurns(host.parts.clock);
   reportUnowned(host, search, slots.role);
@@ -52,8 +60,8 @@ async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantS
 }
 
 /**
- * Searches the records on disk when no broker runs. The next broker would load them, and only a broker can change them
- * on all their replicas.
+ * Searches the records in the data directory when no broker runs, because the next broker would load them. Their
+ * removal fails, because only a broker can change them on all their replicas.
  */
 function searchDirectory(host: FeatureHost, search: TenantSearch): Promise<void> {
   return shareTurns(host.parts.clock)(readStoredRecords(host, 'mqtt'), ([key, value]) => {

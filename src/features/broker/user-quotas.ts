@@ -14,8 +14,10 @@ export interface QuotaSources {
 }
 
 /**
- * The quotas of a broker's users. They are keyed by user name, because a persistent session stores nothing else about
- * its login.
+ * Decides whose quotas an MQTT client uses, and enforces the limit on connections. The `Payer` is the user or tenant
+ * that is charged, and payers with the same `owner` share their counts. A `Holding` is what one connection has charged.
+ *
+ * Quotas are found by user name, because a persistent session stores nothing else about its login.
  */
 export class UserQuotas implements SlotUsage {
   readonly usage: Usage;

@@ -42,6 +42,7 @@ interface Waiting {
   readonly payload: Uint8Array | undefined;
   readonly bytes: number;
   readonly arrivedAt: MonotonicMs;
+  /** The callbacks that get the message, one for each subscription that has received the event. */
   readonly takes: Take[];
   taken?: Taken;
 }
@@ -52,13 +53,20 @@ interface Waiting {
  */
 export type Taken = Promise<ClusterError | undefined>;
 
+/**
+ * `long`: a large value that is serialized in time slices. `ready`: an event that is already encoded, and waits only to
+ * preserve the order.
+ */
 type Kind = 'long' | 'ready';
 type Take = (message: Message) => void;
 
 /**
- * Converts bus events with large values from edges to MQTT messages, serializing their JSON in time slices. To preserve
- * the order, a later event with the same publisher or topic as a waiting event waits too. All other events bypass this
- * queue, as do the messages of this broker's own clients.
+ * Converts bus events with large values to MQTT messages without blocking the event loop, by serializing their JSON in
+ * time slices. This applies only to events from _edges_, which are nodes or clusters elsewhere that send to this one.
+ * `BusRoutes` calls `add` for each event for which `mustWait` is true.
+ *
+ * To preserve the order, a later event with the same publisher or topic as a waiting event waits too. All other events
+ * bypass this queue, as do the messages of this broker's own clients.
  */
 export class WaitingEvents {
   readonly #deps: WaitingEventsDeps;

@@ -1,3 +1,8 @@
+/**
+ * Converts between MQTT messages and bus events, for the broker and for MQTT bridges. The payload is the event's value.
+ * QoS, the retain flag and the MQTT 5 properties travel in headers whose names begin with `mqtt-`, and user properties
+ * become ordinary headers. A _program_ is application code that uses the bus directly.
+ */
 import { isNumberList } from '../../../base/collections/number-list.js';
 import { emptyBytes } from '../../../base/bytes.js';
 import { after, type MonotonicMs } from '../../../base/clock.js';

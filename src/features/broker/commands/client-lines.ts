@@ -1,3 +1,4 @@
+/** Formats the terminal output of the commands `scalebus client` and `scalebus retained`. */
 import { timeToText } from '../../../base/date-text.js';
 import { toJson } from '../../../base/plain-json.js';
 import { bytesToText } from '../../../base/text.js';
@@ -21,7 +22,10 @@ export function clientToLine({
   return `${escapeControls(clientId)}  ${connected ? `on ${node}` : 'away'}  ${persistent ? 'persistent' : 'clean'}  ${counts}`;
 }
 
-/** Formats a session with its connection, subscriptions and reports. */
+/**
+ * Formats a session with its connection, its subscriptions, and the reports of what brokers have dropped or refused for
+ * it.
+ */
 export function clientToLines(client: ShownClient): readonly string[] {
   const { remote, version, connectedAt, user, subscriptions, reports = [] } = client;
   return [
