@@ -1,3 +1,11 @@
+/**
+ * The types of `node.devices`, the API of the device directory, which knows each device's entry, state and latest
+ * values.
+ *
+ * The last types, from `ChildCheck` on, are the internal interface between a gateway and the device host. The gateway
+ * decodes the messages of the devices that are connected to a node. The device host is the directory's side on that
+ * node: it admits those devices, reports their state and values, and hands them their commands.
+ */
 import type { ReportOrder } from './api/machine/report-order.js';
 import type { CancelToken } from '../../base/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
@@ -350,7 +358,7 @@ export type ChildCheck = 'parent' | 'entry';
 /** The directory's decision about a device that connects. */
 export type DeviceVerdict = 'admitted' | 'bad-credentials' | 'not-authorized' | 'unavailable';
 
-/** The interface through which the device host reaches one device at its gateway. */
+/** The interface through which the device host reaches one connected device. The gateway implements it. */
 export interface DevicePort {
   readonly clientId: string;
   readonly remote: string;
@@ -402,11 +410,17 @@ export interface PortCommand {
   readonly cancel: CancelToken;
 }
 
-/** A device that is online at this node. */
+/**
+ * A device that is online at this node. The device host implements it, and the gateway reports the device's activity
+ * through it.
+ */
 export interface AttachedDevice {
   /** Records that a message of the device has arrived. */
   markSeen(): void;
-  /** Assigns the order of a report or event that arrives now. `ownMs` is the device's own timestamp. */
+  /**
+   * Assigns the order of a report or event that arrives now, by which readers decide which of two is newer. `ownMs` is
+   * the device's own timestamp.
+   */
   nextOrder(ownMs: number | undefined): ReportOrder;
   /** Stores the properties of a report as the latest values. */
   keep(report: ValidatedReport): void;

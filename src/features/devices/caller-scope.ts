@@ -1,3 +1,9 @@
+/**
+ * Helpers that confine the device operations to the devices that the calling account may use. The account's scope is
+ * the list of selectors in its `devices` permission, such as `boiler/*` or `site=north`, and `undefined` means no
+ * limit. An operation adds the scope to the input of its RPC method (a `Wire`), and the node that serves the method
+ * enforces it.
+ */
 import { ClusterError, readField } from '../../base/errors.js';
 import { findTenant } from '../../base/tenant-names.js';
 import { callWire, follow, requireService } from '../../host/operations/call-nodes.js';
@@ -7,9 +13,7 @@ import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js'
 import type { DeviceFilter } from './api.js';
 import { markUnsent } from './directory/command-outcome.js';
 
-/**
- * An input with a `scope`, which limits a call on behalf of a user to the devices of that user's `devices` permission.
- */
+/** The input of a method, with the scope of the user on whose behalf it is called. */
 export type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };
 
 /** Adds the caller's scope to an input, and overrides any scope that it already has. */
@@ -17,7 +21,7 @@ export function inScope<Input>(input: Input, { deviceScope }: Requester): Scoped
   return { ...input, scope: deviceScope };
 }
 
-/** The `relay` of a method that takes a scope. */
+/** Forwards a client's call to the method, with the caller's scope added. Operations use it as their `relay`. */
 export function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {
   return request.call(inScope(input, request.caller));
 }

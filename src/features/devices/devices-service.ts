@@ -13,7 +13,11 @@ import type { NodeDevices } from './directory/node-devices.js';
 import type { NodeListeners } from './fleet-operations.js';
 import type { DeviceInput, devicesContract } from './operations.js';
 
-/** Serves `node.devices` over RPC. A call with a scope reaches only the devices in it. */
+/**
+ * Serves `node.devices` over RPC, for the command line, the HTTP API and other nodes. A call on behalf of an account
+ * has a `scope`: the selectors of its `devices` permission, such as `boiler/*` or `site=north`. Such a call reaches
+ * only the devices that match, and a call without a scope reaches all.
+ */
 export function devicesHandlers(
   devices: NodeDevices,
   products: Products,

@@ -36,6 +36,7 @@ export const devices = defineFeature({
   },
 });
 
+/** Creates `node.devices`. Its methods load and start the directory on first use. */
 function createApi(host: FeatureHost): Devices {
   const load = (): Promise<Devices> => loadDevices(host);
   return {
@@ -55,6 +56,7 @@ function createApi(host: FeatureHost): Devices {
   };
 }
 
+/** Runs `work`, and counts it under `name` in `counts` for as long as it runs. */
 async function whileCounted<T>(counts: Map<string, number>, name: string, work: () => Promise<T>): Promise<T> {
   counts.set(name, (counts.get(name) ?? 0) + 1);
   try {

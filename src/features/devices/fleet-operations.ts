@@ -18,7 +18,7 @@ import { anyState, filter, service } from './operation-inputs.js';
 
 type Call<Input, Output> = Wire<MethodDefinition<'call', Input, Output>>;
 
-/** The methods of the directory that the device table uses. */
+/** The RPC methods of the directory that the console's device table uses. */
 export interface TableWires {
   readonly list: Call<Scoped<DeviceQuery> | undefined, DevicePage>;
   readonly read: Call<Scoped<{ readonly device: string }>, DeviceValues>;
@@ -59,6 +59,7 @@ export interface FleetListeners {
 }
 
 const [defaultRows, rowsMax] = [50, 100];
+/** Number of reads that are started before the code yields to the event loop. */
 const readsPerTurn = 10;
 const valuesMax = 16;
 const valueLengthMax = 200;
@@ -121,6 +122,7 @@ export function createFleetOperations({ list, read }: TableWires) {
   ];
 }
 
+/** Selects the values that a row shows: the properties in `first`, and then the others by name, up to the limit. */
 function pickValues(
   { properties, timesMs }: DeviceValues,
   first: readonly string[] = [],

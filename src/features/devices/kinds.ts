@@ -1,3 +1,8 @@
+/**
+ * The resource kinds `product` and `listener`. A resource is a document in the registry that the nodes run, and its
+ * kind says how to check, start and stop it. A product describes a kind of device, and a listener is an endpoint for
+ * the connections of devices.
+ */
 import { fields as group } from '../../config/kinds.js';
 import { readProductDocument } from './api/product-document.js';
 import type { ProductModel } from './api/product.js';

@@ -1,3 +1,7 @@
+/**
+ * Polls the brokers while MQTT clients are moved between nodes, for a shutdown or a rebalance. The result determines
+ * where clients can go, and how fast they can be disconnected without overloading the logins there.
+ */
 import type { HostNode } from '../../../host/host-node.js';
 import { callEachNode, nodesOf } from '../../../host/operations/call-nodes.js';
 import { wiresOf } from '../../../host/operations/wire.js';
@@ -17,6 +21,10 @@ export interface BrokerLoads {
   readonly nodes: readonly string[];
   /** The load of each broker in `nodes` that has responded. */
   readonly loads: ReadonlyMap<string, BrokerLoad>;
+  /**
+   * `queued`: logins are waiting at some broker, or a response was late. `unknown`: some broker does not report its
+   * load. `free`: all brokers keep up.
+   */
   readonly pressure: Pressure;
 }
 

@@ -7,7 +7,11 @@ import type { BrokerPeers } from '../cluster/broker-peers.js';
 /** Time allowed for a moved client to reconnect. ESP-IDF waits 10 s, and most other clients less. */
 export const reconnectGraceMs = 15_000;
 
-/** Disconnects clients so that they connect to other brokers. */
+/**
+ * Disconnects MQTT clients so that they connect to other brokers, when this node stops or the clients are rebalanced.
+ * The DISCONNECT names another broker if an address is known. The devices of a moved client stay online for a grace
+ * period, so that the move does not look like an outage.
+ */
 export class ClientMover {
   readonly #clock: Clock;
   readonly #peers: Pick<BrokerPeers, 'others'>;
@@ -24,7 +28,8 @@ export class ClientMover {
   }
 
   /**
-   * Disconnects up to `count` clients, and returns how many. It takes the oldest connections, so a client that
+   * Disconnects up to `count` clients, and returns how many. `to` names the nodes to which they are referred, and
+   * clients with a will are skipped unless `withWills` is set. It takes the oldest connections, so a client that
    * reconnects is the last to move again.
    */
   move({ count, to, withWills }: MoveOrder, cause: 'stop' | 'rebalance'): number {

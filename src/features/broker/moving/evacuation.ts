@@ -8,13 +8,15 @@ import { moveStepMs, readLoads } from './broker-loads.js';
 const remainingClientsMax = 200;
 
 /**
- * Moves the clients off a node that is about to stop, while the node still fully serves the remaining ones. See
+ * Moves the MQTT clients off a node that is about to stop, gradually, so that their logins do not overload the other
+ * brokers. The node closes its ports first, but still fully serves the remaining clients. See
  * docs/decisions/0140-moving-clients.md.
  */
 export class Evacuation {
   readonly #node: HostNode;
   readonly #broker: Broker;
   readonly #closePorts: () => Promise<void>;
+  /** The deadline on the monotonic clock, or `Infinity` before the first call of `run`. */
   #untilMs = Infinity;
   #running: Promise<void> | undefined;
 
@@ -29,8 +31,8 @@ export class Evacuation {
   }
 
   /**
-   * Starts the evacuation, or brings its deadline forward. Returns `undefined` if there are too few clients to need
-   * one. See `Evacuate`.
+   * Starts the evacuation, which may take `moveClientsMs` plus `extraMs`. A later call can only bring the deadline
+   * forward. Returns `undefined` if there are too few clients to need an evacuation.
    */
   run(extraMs: number): Promise<void> | undefined {
     const { clients, limits } = this.#broker;

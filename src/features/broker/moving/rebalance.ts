@@ -34,8 +34,10 @@ const roundGrowth = 4;
 const progressMin = 0.05;
 
 /**
- * One run of `client rebalance`. A broker cannot choose where a client reconnects, so this works in rounds and checks
- * the result of each.
+ * One run of `client rebalance`, which evens out the number of MQTT clients per broker, for example after a node was
+ * added. A broker can only disconnect a client, and cannot choose where it reconnects. So this works in rounds of
+ * growing size: it disconnects clients from the brokers above the mean, waits for them to return, and checks the
+ * result.
  */
 export class Rebalance {
   readonly #node: HostNode;
@@ -87,6 +89,7 @@ export class Rebalance {
     return this.#node.parts.clock.now() >= this.#untilMs ? 'timeout' : undefined;
   }
 
+  /** Moves up to `size` clients from each broker above the mean. Returns `undefined` if another round is needed. */
   async #runRound(size: number): Promise<Outcome | undefined> {
     const mean = this.#mean;
     const targets = this.#shares.filter(({ clients }) => clients < mean);
@@ -102,6 +105,10 @@ export class Rebalance {
     return this.#findEarlyEnd() ?? (countClients(targets) - atTargets < count * progressMin ? 'sticky' : undefined);
   }
 
+  /**
+   * Makes one broker disconnect up to `requested` clients and refer them to the nodes `to`, as fast as the logins
+   * allow.
+   */
   async #shed(share: NodeShare, requested: number, to: readonly string[]): Promise<void> {
     for (let left = requested; left > 0;) {
       const pressure = await this.#poll();
@@ -124,6 +131,7 @@ export class Rebalance {
     }
   }
 
+  /** Waits until the cluster has `total` clients again, or the time for reconnecting has passed. */
   async #awaitReturn(total: number): Promise<void> {
     const { clock } = this.#node.parts;
     const untilMs = clock.now() + reconnectGraceMs;

@@ -22,9 +22,10 @@ export interface SysClientEventsDeps {
 }
 
 /**
- * Publishes the EMQX messages on `$SYS/brokers/{node}/clients/{clientId}/connected` and `disconnected`. A node derives
- * them from the events on `/mqtt-client` while one of its clients subscribes to them. Shared subscriptions get them
- * only from the node that publishes the event, so only once.
+ * Publishes the connect and disconnect messages that programs written for the EMQX broker expect, on
+ * `$SYS/brokers/{node}/clients/{clientId}/connected` and `disconnected`. A node derives them from the bus events on
+ * `/mqtt-client` while one of its clients subscribes to them. Shared subscriptions get them only from the node that
+ * publishes the event, so that they arrive once.
  */
 export class SysClientEvents {
   readonly #deps: SysClientEventsDeps;

@@ -1,3 +1,12 @@
+/**
+ * The message queues of persistent MQTT sessions. Client ids hash into slots, and the node that owns a slot keeps their
+ * sessions in replicated records, so that queued messages survive the loss of a node. The slot's journal writes those
+ * records. A client may be connected to another node, which sends commands to the slot and gets notices back, such as
+ * `send` with a packet for the client.
+ *
+ * A delivery is one message for one session. Its `place` is its position in the queue: a stamp that follows the wall
+ * time in microseconds, or 0 until the delivery is stored.
+ */
 import type { Sliced } from '../../../../base/time/slices.js';
 import { Delivery, type StoredMessage } from '../delivery.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
@@ -27,7 +36,10 @@ export interface SlotClient {
   readonly holding: Holding | undefined;
 }
 
-/** Returns the client that a loaded record belongs to, or `undefined` if a merge has orphaned the record. */
+/**
+ * Returns the client that a loaded record belongs to. Returns `undefined` if the client is gone or now has another
+ * user, as can happen when the two sides of a partition are merged.
+ */
 export function findClientOf(
   clients: ReadonlyMap<string, SlotClient>,
   { clientId, account }: ClientRef,
@@ -36,7 +48,7 @@ export function findClientOf(
   return client === undefined || isOtherAccount(client.record.account, account) ? undefined : client;
 }
 
-/** True if both users are verified and they differ. */
+/** True if both users are verified and they differ. `undefined` stands for a user that was not verified. */
 export function isOtherAccount(left: string | undefined, right: string | undefined): boolean {
   return left !== undefined && right !== undefined && left !== right;
 }
@@ -54,7 +66,10 @@ export function isOtherAccount(left: string | undefined, right: string | undefin
 export class SlotQueues implements SessionObserver {
   readonly #journal: SlotJournal;
   readonly #clients: ReadonlyMap<string, SlotClient>;
-  /** Reference count of each stored message: its deliveries and its holds. */
+  /**
+   * Reference count of each stored message, by id: its deliveries, and the calls of `hold` that keep it for sessions
+   * that are missing during a partition.
+   */
   readonly #refCounts = new Map<string, number>();
 
   constructor(journal: SlotJournal, clients: ReadonlyMap<string, SlotClient>) {
@@ -62,16 +77,18 @@ export class SlotQueues implements SessionObserver {
     this.#clients = clients;
   }
 
+  /** True with replication, where a slot never has two owners and prefers refusing a message to losing it. */
   get isStrict(): boolean {
     return this.#journal.host.isStrict?.() === true;
   }
 
   /**
    * True if a client's message must not be acknowledged, because this session has no capacity and the publisher's
-   * broker did not learn that in time.
+   * broker did not learn that in time. An empty `publisher` means that no MQTT client sent the message.
    *
-   * The response may be lost, and a duplicate command is not applied. The slot therefore stores the last withheld
-   * command of each source, and withholds every duplicate up to it.
+   * `serial` identifies the command by its source and a growing number. The response may be lost, and a duplicate
+   * command is not applied. The slot therefore stores the last withheld command of each source, and withholds every
+   * duplicate up to it.
    */
   mustWithhold(clientId: string, { publisher }: Message, { qos }: DeliveryTerms, serial: Serial): boolean {
     if (qos === 0 || publisher === '' || !this.isStrict) return false;
@@ -83,7 +100,10 @@ export class SlotQueues implements SessionObserver {
     return true;
   }
 
-  /** Restores the queues and the unreleased QoS 2 identifiers of the sessions, and deletes orphaned records. */
+  /**
+   * Restores the queues and the unreleased QoS 2 identifiers of the sessions, and deletes orphaned records. `stored`
+   * has the encoded messages by id.
+   */
   *load(records: SlotRecords, stored: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;
     const messages = new Map<string, { readonly message: Message; readonly stored: StoredMessage }>();
@@ -174,6 +194,7 @@ export class SlotQueues implements SessionObserver {
     if (session.incomingCount > 0) this.onIncoming(session);
   }
 
+  /** Drops the waiting messages that have expired or are older than `queueAgeMaxMs`. */
   dropOld(session: Session): void {
     const journal = this.#journal;
     const { now, host } = journal;
@@ -274,8 +295,8 @@ function deliveryKey(messageId: string, clientId: string): string {
 }
 
 /**
- * The serial under which a withheld command is stored. It is a progress record, because earlier releases know and
- * remove those.
+ * The serial under which a withheld command is stored. It has the form of an ordinary record of a source's last
+ * command, because earlier releases know and remove those.
  */
 function toWithheld({ source, number }: Serial): Serial {
   return { source: `${source} withheld`, number };

@@ -1,6 +1,12 @@
+/**
+ * The input for loading a slot, which is a subset of the broker's MQTT sessions and retained messages that moves
+ * between nodes as a whole. The new owner rebuilds the slot from key-value records, where the first character of a key
+ * gives the kind of record. A slot can be large, so loading counts its work in steps, and yields to the event loop when
+ * the budget of a time slice is used up.
+ */
 import type { IsFull, Sliced } from '../../../../base/time/slices.js';
 
-/** Work budget of one time slice while a slot loads. It covers about 1,000 short filters. */
+/** Number of steps in one time slice. It covers about 1,000 short filters. */
 export const loadStepsPerSlice = 10_000;
 /** Cost in steps of decoding one record and adding it to the slot's state. */
 export const recordSteps = 8;
@@ -9,7 +15,9 @@ type Entry = readonly [key: string, value: Uint8Array];
 
 /** The records from which a slot is loaded, grouped by kind, with the step budget for loading them. */
 export class SlotRecords {
-  /** Counts steps, and returns true when the load must yield. All parts of a slot share it. */
+  /**
+   * Counts the given steps, and returns true when the load must yield. All code that loads the slot shares this budget.
+   */
   readonly isFull: IsFull;
   readonly #byPrefix = new Map<string, Entry[]>();
 

@@ -22,17 +22,23 @@ interface RetainedRecord {
 }
 
 /**
- * The retained messages of one slot (MQTT 5, 3.3.1.3), sorted by topic. A reader continues after the last topic that it
- * has seen, so the slot has no state for it and may move between two pages.
+ * The retained messages of one slot (MQTT 5, 3.3.1.3), sorted by topic. Topics hash into slots, and the node that owns
+ * a slot applies the commands of all brokers to it. Changes go to the slot's journal, which writes them as replicated
+ * records.
+ *
+ * A reader continues after the last topic that it has seen, so the slot has no state for it and may move to another
+ * node between two pages.
  */
 export class SlotRetained {
   readonly #journal: SlotJournal;
   #records = new SortedRecords<RetainedRecord>();
   /** False if no message has an expiry, so that a sweep has nothing to do. */
   #mayExpire = true;
-  /** This slot's share of the node's counters. */
+  /** What this slot has added to the node's counters, which `unload` subtracts again. */
   readonly #counted = { count: 0, bytes: 0 };
+  /** Accounts the memory of the messages with the heap guard, which keeps logins from filling the node's heap. */
   readonly #holding: Holding | undefined;
+  /** Accounts the messages that name their user to that user's quota. */
   readonly #charges: RetainedCharges;
 
   constructor(journal: SlotJournal) {
@@ -62,8 +68,9 @@ export class SlotRetained {
   }
 
   /**
-   * Replaces the message of a topic, or removes it if the payload is empty. Returns a reason code. A duplicate command
-   * changes nothing. `refusable` is the serial of the command, if a full state store may refuse it.
+   * Replaces the message of a topic, or removes it if the payload is empty. Returns an MQTT reason code. `isDuplicate`
+   * marks a command that was resent, which changes nothing. `refusable` is the serial (source and number) of the
+   * command if a full state store may refuse it, and otherwise `undefined`.
    */
   set(bytes: Uint8Array, isDuplicate: boolean, refusable?: Serial): number {
     const { host, now } = this.#journal;
@@ -199,6 +206,7 @@ export class SlotRetained {
   }
 }
 
+/** The serial under which the journal records that a command was refused because the store was full. */
 function serialToRefusal({ source, number }: Serial): Serial {
   return { source: `${source} full`, number };
 }

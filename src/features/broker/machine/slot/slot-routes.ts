@@ -2,7 +2,15 @@ import { FilterTree } from '../../../../io/mqtt/machine/filter-tree.js';
 import { SharedGroup } from '../shared-group.js';
 import type { SlotRoute } from './commands.js';
 
-/** The routes of all slots, as one broker knows them. A slot whose route is uncertain gets every message. */
+/**
+ * Lets a broker decide where to send a published message. Persistent sessions and shared subscriptions are kept in
+ * slots, which are subsets of the client ids, each with one owner node. A slot announces a route: filters that cover
+ * its stored subscriptions, and its members of shared subscriptions. This class holds the routes of all slots, as one
+ * broker knows them.
+ *
+ * A route is uncertain while it may be out of date. Such a slot gets every message, so that none of its sessions misses
+ * one.
+ */
 export class SlotRoutes {
   readonly #routes = new Map<number, SlotRoute>();
   readonly #uncertain = new Set<number>();
@@ -11,6 +19,7 @@ export class SlotRoutes {
    * with `$`.
    */
   readonly #slots = new FilterTree<number>();
+  /** The shared subscriptions, by their full filter including `$share/name/`. */
   readonly #groups = new Map<string, SharedGroup>();
   readonly #groupTree = new FilterTree<SharedGroup>();
   readonly #slotsOfTopic = new Map<string, readonly number[]>();
@@ -28,8 +37,8 @@ export class SlotRoutes {
   }
 
   /**
-   * Marks a route as uncertain, because the slot may have a new owner. The stamp is reset, because the new owner's
-   * stamps may be lower after a partition.
+   * Marks a route as uncertain, because the slot may have a new owner. Its version (`stamp`) is reset, because the new
+   * owner's stamps may be lower after a partition.
    */
   markUncertain(slot: number): void {
     const known = this.#routes.get(slot);

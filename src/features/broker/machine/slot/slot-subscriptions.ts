@@ -8,17 +8,28 @@ import type { SlotJournal } from './slot-journal.js';
 import type { SlotClient } from './slot-queues.js';
 import { findFilterCost } from '../../../../cluster/access/machine/quotas.js';
 
-/** The subscriptions in a slot, and the route that is derived from them. */
+/**
+ * The subscriptions of the MQTT sessions in a slot, which is a subset of the client ids with one owner node. Changes go
+ * to the slot's journal, which writes them as replicated records.
+ *
+ * The class also derives the slot's route, from which the brokers learn what messages to send to this slot: a short
+ * list of filters that covers the subscriptions, and the members of shared subscriptions.
+ */
 export class SlotSubscriptions {
   /** The shared subscriptions, with their clients. */
   readonly members: Map<Subscription, SlotClient> = new Map();
   readonly #journal: SlotJournal;
+  /**
+   * The subscriptions that are not shared and for which the slot queues messages: those above QoS 0, or all with
+   * `queueQos0`.
+   */
   readonly #subscribers = new Map<Subscription, StoredSubscriber>();
   /** A short list of filters that covers all of `#subscribers`. It may also cover removed ones. */
   #filters: readonly string[] = [];
   /** Number of subscriptions that were removed since `#filters` was last rebuilt. */
   #removedCount = 0;
   #matchesAll = false;
+  /** The cached route, or `undefined` if it must be rebuilt. */
   #route: SlotRoute | undefined;
 
   constructor(journal: SlotJournal) {
@@ -42,7 +53,10 @@ export class SlotSubscriptions {
     });
   }
 
-  /** Sets whether the route matches every message, as it must while subscriptions are missing. */
+  /**
+   * Sets whether the route matches every message. It must do so while some of the slot's sessions may be on unreachable
+   * nodes, because their subscriptions are unknown.
+   */
   setMatchAll(matchesAll: boolean): void {
     if (matchesAll !== this.#matchesAll) this.renewRoute();
     this.#matchesAll = matchesAll;

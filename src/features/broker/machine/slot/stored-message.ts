@@ -1,3 +1,7 @@
+/**
+ * The binary form in which MQTT messages are sent to slots and stored there. A slot is the replicated unit that keeps
+ * the sessions and retained messages of some client ids and topics.
+ */
 import { assert } from '../../../../base/assert.js';
 import { toMonotonicMs } from '../../../../base/clock.js';
 import { Message, type MessageFields } from '../../../../io/mqtt/machine/message.js';
@@ -49,8 +53,8 @@ const layout: Layout<MessageFields> = {
 };
 
 /**
- * Encodes a message for a slot. Slots use wall time, so `offsetMs` is the wall time minus the time of the message's
- * clock.
+ * Encodes a message for a slot. Its expiry is stored as wall time, so that any node can read it. `offsetMs` is the wall
+ * time minus the time of the clock that `expiresAt` uses, so it is 0 if that is already wall time.
  */
 export function messageToBytes(message: MessageFields, offsetMs: number): Uint8Array {
   return encode(layout, shift(message, offsetMs));
