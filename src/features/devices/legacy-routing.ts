@@ -1,4 +1,8 @@
-/** Routes requests away from nodes up to release 23bcc59, which support neither desired state nor the history. */
+/**
+ * Routes device requests during a rolling upgrade. Nodes up to release 23bcc59 support neither desired state nor the
+ * deletion of a device's history. Newer nodes announce both with tags on their service instance. The `find…` functions
+ * return the nodes that may serve a request, or `undefined` if any node may.
+ */
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { byTag, findCapable } from '../../host/capabilities.js';
@@ -9,7 +13,10 @@ export const historyTag = 'removes-history';
 /** The tag of a service whose node supports desired state. */
 export const desiredStateTag = 'wanted-state';
 
-/** The `findAble` of methods that take a filter. A filter by desired state needs a node that supports it. */
+/**
+ * Selects the nodes for a method that takes a filter. A filter by desired state (`wanted`) needs a node that supports
+ * it.
+ */
 export async function findForFilter(
   input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,

@@ -1,3 +1,7 @@
+/**
+ * The service name, input fields and command-line flags that several device operations share. An operation is one
+ * definition from which a command, an HTTP route and an RPC method are built.
+ */
 import { call } from '../../cluster/rpc/contract.js';
 import { choice, data, duration } from '../../config/kinds.js';
 import { anyText, flag, names, optional, pairs, required, unchecked } from '../../host/operations/inputs.js';

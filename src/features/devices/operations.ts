@@ -1,3 +1,9 @@
+/**
+ * Defines what people and tools can do with devices. Each operation ties a permission (`right`) and an RPC method of
+ * the directory (`wire`) to an HTTP route and, for some, a command. The scope that the operations add to an input lists
+ * the devices that the caller's account may use, and `tenants` translates between a tenant's own names and the
+ * cluster-wide ones. devices-service.ts implements the methods.
+ */
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { timeToText } from '../../base/date-text.js';
 import { ClusterError, readField } from '../../base/errors.js';

@@ -5,8 +5,9 @@ import type { OperationRequest } from '../../host/operations/operation-request.j
 import { toName } from './directory/device-name.js';
 
 /**
- * Runs `put` and accounts a new device in the heap guard, or rejects with `overloaded`. A registered device can always
- * be changed, so that it can be disabled.
+ * Runs the `put` of a device operation under the heap guard, which keeps one account from filling the memory of a node.
+ * A new device is charged to the caller, and is rejected with `overloaded` if the guard refuses that caller. A
+ * registered device can always be changed, so that it can be disabled.
  */
 export async function putWithinHeap<Result extends string>(
   device: string,

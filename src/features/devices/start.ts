@@ -1,3 +1,11 @@
+/**
+ * Assembles the device directory of a node, and connects it to membership, RPC and metrics. The directory keeps one
+ * record for each device, with its entry, state and latest values, spread over the nodes that run it.
+ *
+ * It registers two services. The devices service offers `node.devices` to tools. The holder service is for calls
+ * between directory nodes, such as a command for a device that this node holds, which means that the device is
+ * connected here.
+ */
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import { isReceivedLate } from '../../cluster/access/revocations.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
@@ -119,8 +127,8 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
 }
 
 /**
- * Opens the value log, if replication is on. It is read before the directory starts, so that the first reader gets the
- * values from before a crash.
+ * Opens the value log, the on-disk backup of latest values, if replication is on. It is read before the directory
+ * starts, so that the first reader gets the values from before a crash.
  */
 async function openDurable(
   node: FeatureHost,
@@ -134,8 +142,9 @@ async function openDurable(
 }
 
 /**
- * Returns a function that fetches the last device version once from each new node. A node that was away has missed
- * connections, and with a slow clock its own new connections would otherwise appear older than those.
+ * Returns a function that fetches the highest version once from each new node. Versions are clock-based numbers that
+ * order the connections of a device. A node that was away has missed some, and with a slow clock its own new
+ * connections would otherwise appear older than those.
  */
 function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices): () => void {
   const holders = new Holders(node);
@@ -179,7 +188,7 @@ function historySourcesOf(node: FeatureHost, bridgeHistoryOf: HistorySources['of
 
 /** Loads the desired-state code if this node has stored desired state, or as soon as another node has it. */
 function watchDesiredState(node: FeatureHost, { desiredGate }: NodeDevices): Unlisten {
-  // The promise can be ignored, because the gate reports failures itself.
+  // The promise can be ignored, because `open` reports failures itself.
   const open = (): void => void desiredGate.open();
   if (node.storage !== undefined && hasStoredRole(node.storage.state, desiredRole)) open();
   return watchRole(node.clusterParts.placementTable, desiredRole, open);
@@ -192,6 +201,10 @@ function registerMetrics({ parts }: FeatureHost, devices: NodeDevices, events: R
   ]);
 }
 
+/**
+ * Applies the revocations that this node missed while it was unreachable: devices that were removed, disabled or given
+ * a new secret.
+ */
 function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: NodeDevices): EndedLogins {
   const { clock, logger } = node.parts;
   return new EndedLogins({

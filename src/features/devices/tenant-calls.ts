@@ -1,3 +1,9 @@
+/**
+ * Translates the inputs and results of device operations for the accounts of a tenant. A tenant uses its own names,
+ * such as `boiler/b1`, while the directory stores cluster-wide names, which have the tenant as a prefix. Inputs also
+ * get a scope, the list of selectors that limits a call to certain devices, so that a tenant never reaches the devices
+ * of others.
+ */
 import { readField } from '../../base/errors.js';
 import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';

@@ -9,8 +9,9 @@ import { roleName } from './directory/idle-records.js';
 import type { NodeDevices } from './directory/node-devices.js';
 
 /**
- * Finds the device data of tenants: devices with their secrets, values and queued commands, and the desired values of
- * products and labels.
+ * Finds the device data of tenants, so that it can be counted and deleted when a tenant is removed: devices with their
+ * secrets, values and queued commands, and the desired values of products and labels. Each item is reported to `search`
+ * with the function that deletes it.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {

@@ -1,3 +1,7 @@
+/**
+ * Lets other features, such as rules, read the labels, settings and latest values of devices, and write to a device's
+ * log.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { eachPage } from '../../../host/operations/paging.js';

@@ -1,3 +1,8 @@
+/**
+ * The requests that a device can send to the cluster: for its desired values, a part of a file, or a pending firmware
+ * update. The gateway, which decodes the messages of devices, receives them. Other features implement them through the
+ * extension points here.
+ */
 import type { ExtensionPoint } from '../../../host/feature.js';
 import type { DeviceRef } from './device.js';
 import type { FirmwareOrder } from './firmware-order.js';
@@ -34,5 +39,5 @@ export const deviceServices: ExtensionPoint<Partial<DeviceServices>> = { name: '
 /** Takes the services of this cluster, and returns the services that replace them. */
 export type OverrideServices = (own: Partial<DeviceServices>) => Partial<DeviceServices>;
 
-/** Extension point at which an edge adds the services of its hub. */
+/** Extension point at which an edge, a cluster that is connected to a central hub, adds the services of that hub. */
 export const serviceOverrides: ExtensionPoint<OverrideServices> = { name: 'answers of other clusters for devices' };

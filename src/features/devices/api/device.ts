@@ -1,3 +1,13 @@
+/**
+ * The interfaces between the three layers through which a device talks to a node.
+ *
+ * - A `NetworkComponent` runs one transport, such as MQTT or TCP, and presents each connection as a `DeviceClient`.
+ * - A `DeviceProtocol` translates between the packets of a client and reports, events, replies and commands.
+ * - The gateway joins the two. It publishes the decoded messages on the bus, and sends commands to the devices.
+ *
+ * A client is not a device: one client can carry many devices, which means that it sends their messages and gets their
+ * commands. A client takes a device over when it becomes that device's connection in place of another client.
+ */
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import type { Address } from '../../../base/address.js';
 import type { Unlisten } from '../../../base/listeners.js';

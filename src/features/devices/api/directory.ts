@@ -1,3 +1,8 @@
+/**
+ * The entry points through which other code reaches the device directory of a node without importing its
+ * implementation. The directory knows the entry, state and latest values of every device, and a node starts it only on
+ * first use.
+ */
 import type { ExtensionPoint, FeatureRef } from '../../../host/feature.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';

@@ -1,3 +1,8 @@
+/**
+ * Resolves the field `protocol` of a resource document, such as a listener, to a device protocol. The field names a
+ * built-in protocol, a profile (a protocol written in YAML), or a code module that comes with the document. Running a
+ * module needs the node's `codeKey`.
+ */
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError, readField } from '../../../base/errors.js';
 import { defineDeviceProtocol } from '../gateway/define-device-protocol.js';

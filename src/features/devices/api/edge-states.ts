@@ -1,3 +1,8 @@
+/**
+ * Makes the devices of an edge visible at its hub. An edge is a cluster in another place that connects to a central
+ * cluster, the hub, with an account. It streams the states of its devices over one RPC channel, and the hub enters
+ * those that the account's permissions allow in its own directory.
+ */
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import { heapCosts } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
@@ -17,8 +22,9 @@ import { devicesOf, loadDevices } from './directory.js';
 export type { ValuesRequest } from '../directory/edge-values.js';
 
 /**
- * Runs on an edge: streams the states of its devices to the hub, and the latest values that the hub requests. An edge
- * without devices never loads the directory.
+ * Runs on an edge: streams the states of its devices to the hub, and the latest values that the hub requests. `open`
+ * starts the channel and returns the hub's responses. The function first waits until some node runs the directory, so
+ * an edge without devices never loads it.
  */
 export async function sendStatesToHub(
   open: (states: AsyncIterable<unknown>) => AsyncIterable<true | ValuesRequest>,
@@ -112,7 +118,11 @@ function mayReportState(edge: Principal, device: DeviceRef): boolean {
  */
 const edgeDeviceBytes = 1024;
 
-/** Counts each device of an edge once. Returns false for a new one while the heap guard refuses the edge, which the guard reports. */
+/**
+ * Returns a check that charges each device of an edge once to the edge's memory account (`holding`). It returns false
+ * for a new device while the heap guard refuses the edge because memory is short. The guard reports that refusal
+ * itself.
+ */
 function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
   const { usage, payer } = holding;
   const known = new Set<string>();
