@@ -13,10 +13,12 @@ import { loadDevices } from './directory.js';
 import { followTopics } from './protocol-topics.js';
 
 /**
- * Caches on this node the device labels that the permissions of accounts refer to, because the check of a message
- * cannot wait for the directory. It is idle while no account refers to a label.
+ * Caches on this node the device labels that the permissions of accounts refer to. An account may be limited to devices
+ * by a label selector such as `site=north`, and the permission check of a message cannot wait for the device directory.
+ * The cache is idle while no account refers to a label.
  *
- * Also caches the topics of protocols, and resolves after their first fetch. Every entry point for accounts calls this.
+ * Also caches which MQTT topics belong to which devices, and resolves after the first fetch of that. Every entry point
+ * for accounts calls this.
  */
 export async function followLabels(node: HostNode): Promise<void> {
   followerOf(node);
@@ -24,8 +26,8 @@ export async function followLabels(node: HostNode): Promise<void> {
 }
 
 /**
- * False until the labels that accounts refer to have been read. Until then, a device may wrongly appear to be outside a
- * scope.
+ * False until the labels that accounts refer to have been read. Until then, an account may wrongly appear to have no
+ * permission for a device.
  */
 export function knowsLabels(node: HostNode): boolean {
   return followerOf(node).isRead;

@@ -1,3 +1,8 @@
+/**
+ * Creates gateways on a node. A gateway joins a network component, which accepts the connections of one transport, with
+ * a device protocol, which decodes their messages. It publishes those messages on the bus and delivers commands. This
+ * file supplies it with the node's device directory, login check, metrics and lifecycle.
+ */
 import { type Address, addressToText } from '../../../base/address.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
@@ -165,7 +170,8 @@ interface OpenGateway {
 
 /**
  * Creates a gateway without starting it. Its modules are imported lazily, so that only nodes with a gateway load them.
- * Only a broker passes `payerOf`.
+ * `payerOf` returns the quota account of a user. Only a broker passes it, because a broker counts connections and
+ * messages itself.
  */
 export async function openGateway(
   node: HostNode,

@@ -25,6 +25,7 @@ export interface HistoryNote {
 
 export interface NotesDeps {
   readonly bus: () => BusApi;
+  /** Publishes an event and waits until it is stored. Present only with replication. */
   readonly durablePublisher: Sinks | undefined;
   readonly log: Pick<LimitedLog, 'warn'>;
   /** Returns true if other nodes may record a history that this node does not know about. */
@@ -35,8 +36,8 @@ export interface NotesDeps {
 const headers = { [traceTopicHeader]: '' };
 
 /**
- * Publishes commands and alarm changes for the history, because they have no bus event of their own. External clients
- * cannot publish on these topics:
+ * Publishes commands and alarm changes as events, called notes, so that the device history can record them next to the
+ * readings. They have no bus event of their own. External clients cannot publish on these topics:
  *
  * - `/scalebus/history/{product}/{device}/command`
  * - `/scalebus/history/{product}/{device}/alarm`

@@ -1,3 +1,8 @@
+/**
+ * Protects the logins of MQTT clients and devices against password guessing, by running each check through the node's
+ * `GuessLimit`, which throttles clients after too many wrong secrets. The parameter `way` names the entry point of the
+ * login, such as `mqtt` or `devices`.
+ */
 import type { GuessLimit, LoginAttempt } from '../../../cluster/access/guess-limit.js';
 import { readField } from '../../../base/errors.js';
 import type { Authenticate, ConnectAttempt } from './device.js';
@@ -41,6 +46,7 @@ export function limitGuesses(guesses: GuessLimit, way: LoginAttempt['way'], auth
       : guardLogin(guesses, way, attempt, () => authenticate(attempt));
 }
 
+/** Returns `undefined` if the result says nothing about the secret, for example because the check was unavailable. */
 function isSecretCorrect(result: unknown): boolean | undefined {
   if (readField(result, 'kind') === 'admitted') return true;
   const reason = readField(result, 'reason');

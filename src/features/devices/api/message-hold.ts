@@ -2,8 +2,9 @@ import { perNode } from '../../../host/host-of.js';
 import type { DeviceMessage, DeviceRef } from './device.js';
 
 /**
- * Hooks that let a higher-level feature store a device message before it is acknowledged, and delay writes of desired
- * values.
+ * Hooks through which firmware rollouts influence the device code, which cannot import them. With `keep`, a rollout
+ * stores a device's progress message before that is acknowledged. With `isUpdating`, it delays the writes of desired
+ * values to a device. Each hook is unset while no rollout needs it.
  */
 export interface MessageHold {
   /**

@@ -5,7 +5,10 @@ import { perNode } from '../../../host/host-of.js';
 /** The product table of a node. It is empty until a resource or a file adds a product, and loads no other modules. */
 export const productsOf = perNode('products', () => new Products());
 
-/** The products that a node knows, from resources and from files. */
+/**
+ * The products that a node knows, from resources and from files. A product is a kind of device, such as `boiler`, with
+ * the model against which its messages and commands are validated.
+ */
 export class Products {
   /** Notified after a product was added. */
   readonly added: Listeners<void> = new Listeners();

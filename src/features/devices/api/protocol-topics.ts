@@ -1,3 +1,9 @@
+/**
+ * Lets every node find the device to which an MQTT topic belongs, so that an account that is limited to some devices
+ * cannot reach the topics of others. The mapping depends on the device protocol of each broker, which declares it as a
+ * list of `TopicOwner`s, such as the topic `meters/{device}/data` for the device `meter/{device}`. Brokers advertise
+ * their lists through a service, and all nodes cache them.
+ */
 import { deviceLevels } from '../../../cluster/access/device-topics.js';
 import { type TopicOwner, TopicOwners } from '../../../cluster/access/topic-owners.js';
 import { call, defineService } from '../../../cluster/rpc/contract.js';
@@ -76,6 +82,10 @@ const retryMs = 2000;
  */
 const announcePollIntervalMs = 500;
 
+/**
+ * Advertises the topics of this node's brokers, fetches those of the other nodes, and passes all of them to the
+ * permission checks.
+ */
 class TopicFollower {
   /** Resolves when the brokers that were already running have responded or failed to respond. */
   readonly firstRound: Promise<unknown>;

@@ -1,3 +1,7 @@
+/**
+ * Adds provisioning to the logins of devices. A new device presents the shared secret of its product once, and is
+ * issued a password of its own. The code calls that enrolment.
+ */
 import { findTenant } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
@@ -22,8 +26,8 @@ export function hasProvisioning(node: HostNode): boolean {
 
 /**
  * Extends the directory's login to also admit the secret of a product. Such a client may not act for any device, and
- * its admission has `pass.enrol`. The caller MUST grant it no other permission, so this must not wrap application
- * hooks.
+ * can only request its own secret through the admission's `pass.enrol`. The caller MUST grant it no other permission,
+ * so this must not wrap application hooks. `tenants` says whether the devices of tenants may be provisioned here.
  */
 export function withProvisioning(
   node: HostNode,

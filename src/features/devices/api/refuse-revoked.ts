@@ -4,8 +4,9 @@ import type { Authenticate } from './device.js';
 import { deviceRevocationsOf, isHook } from './directory.js';
 
 /**
- * Wraps `authenticate`, so that a client must retry if its device was revoked during the check. This closes a race: a
- * gateway applies revocations to a client only after its admission.
+ * Wraps `authenticate`, so that a client must retry if the logins of its device were revoked during the check, because
+ * the device got a new secret, was disabled or was removed. This closes a race: a gateway applies revocations to a
+ * client only after its admission.
  */
 export function refuseRevoked(node: HostNode, authenticate: Authenticate): Authenticate {
   const revocations = deviceRevocationsOf(node);

@@ -1,4 +1,8 @@
-/** Requests that a protocol can make on behalf of a device, in addition to directory lookups. */
+/**
+ * Requests that a device protocol can make to the cluster on behalf of a device, in addition to directory lookups. The
+ * gateway serves them, and the protocol encodes the response for the device. The `ticket` of a `file` request is the
+ * signed part of the file's URL.
+ */
 export type DeviceServiceRequest =
   /**
    * `wanted` fetches the desired state, and `firmware` the pending update. `attributes` fetches the settings, the

@@ -1,10 +1,14 @@
+/**
+ * Lets every node know the products whose reports carry their own timestamp because a profile, which is a device
+ * protocol written in YAML, parses it. The checks of rules need this, and the profile may run on another node.
+ */
 import { call, defineService } from '../../../cluster/rpc/contract.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 
 /**
- * Advertises products whose timestamps a profile parses. Each instance has one product in its tags, so every node knows
- * them without a call.
+ * The service that advertises such a product. Each instance has one product in its tags, so every node knows them
+ * without a call.
  */
 const contract = defineService('scalebus.timed-products', {
   version: '1.0.0',

@@ -24,8 +24,9 @@ export interface Uptime {
   /** Starts to persist the uptime on disk. Called when this node has timers that wait for devices. */
   persist(): void;
   /**
-   * Returns by how much to extend a timeout of `waitMs` that expired `overdueMs` ago. Call it again at the new
-   * deadline, because the outage may not be over.
+   * Returns by how much to extend a timeout of `waitMs` that expired `overdueMs` ago. With `needsLogin`, the device has
+   * to log in first, so time in which logins were queueing does not count either. Call it again at the new deadline,
+   * because the outage may not be over.
    */
   findDelayMs(waitMs: number, overdueMs: number, needsLogin: boolean): number;
   /** True during an outage, and afterwards until devices have had time to reconnect. */
@@ -71,19 +72,21 @@ class NodeUptime implements Uptime {
   readonly #errorLog: WarningLog;
   readonly #uptimeSpans: UptimeSpans;
   readonly #overloadChecks = new Set<() => boolean>();
+  /** This node's instance of the uptime service, or `undefined` while the node is not ready. */
   #offer: { readonly id: string; stop(): void } | undefined;
   /**
    * Nodes whose spans were requested since the last outage. A node is removed if its request fails, so that it is
    * retried.
    */
   #queriedNodes: ReadonlySet<string> = new Set();
+  /** Number of requests for the spans of peers that are in flight. */
   #openCalls = 0;
   #gatewayCount = 0;
   #gatewaySeenAt = -Infinity;
   /** True if some node counted as listening for devices at the last update. */
   #isUp = false;
   #updatedAt: number;
-  /** When to save the spans next. `Infinity` while persistence is off. */
+  /** When to save the spans next. `Infinity` while persistence is off, and `-Infinity` for the next update. */
   #saveAt = Infinity;
 
   constructor(host: FeatureHost) {

@@ -1,3 +1,5 @@
+/** Conventions for the titles and cells of the CSV files that `device export` writes and `device import` reads. */
+
 /** Title of the column that holds, as JSON, the values that no other cell can represent exactly. */
 export const restTitle = 'more (json)';
 

@@ -1,6 +1,13 @@
+/**
+ * Recognizes the columns of a CSV file or spreadsheet for `device import` by their titles, so that files from other
+ * platforms can be imported as they are. For example, `Serial No.` becomes the id and `Passwort` a secret.
+ */
 import { findJsonName } from './device-cells.js';
 
-/** The meaning of a column in a device file. `key` is the name of a label, setting or secret. */
+/**
+ * The meaning of a column. `key` is the name of a label, setting or secret, and is empty for other fields. The field
+ * `labels` has several labels in one cell, and `rest` is the JSON column for whatever no other cell can hold.
+ */
 export interface Column {
   readonly title: string;
   readonly field:

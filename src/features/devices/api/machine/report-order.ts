@@ -2,17 +2,18 @@ import { readField } from '../../../../base/errors.js';
 import { findEpochMs } from '../../../../base/time/epoch.js';
 
 /**
- * Position of a report or event among those of its device, which decides which of two values is newer. See
- * docs/decisions/0120-the-newer-report-wins.md.
+ * Position of a report or event among those of its device. Reports can arrive out of order, from a backlog or through
+ * different nodes, and latest values and rules use the position to decide which of two values is newer. See
+ * docs/decisions/0120-the-newer-report-wins.md. The code reads the tuple by index:
  *
- * - `connection` increases with each connection of the device, at any node. It is 0 if unknown.
- * - `arrival` counts the reports at the node that has the connection. It is 0 if the report did not pass through a
+ * - 0, `connection`, increases with each connection of the device, at any node. It is 0 if unknown.
+ * - 1, `arrival`, counts the reports at the node that has the connection. It is 0 if the report did not pass through a
  *   gateway, and so is not in the latest values. A latest value that replaces a deleted one has a fractional count,
  *   which never appears in a header.
- * - `arrivedMs` is the arrival time. It is only used to decide whether a reading with a device timestamp predates a
+ * - 2, `arrivedMs`, is the arrival time. It is only used to decide whether a report with a device timestamp predates a
  *   report without one, and whether connection numbers have restarted.
- * - `ownMs` is the timestamp that the device has given.
- * - `isLive` means that the gateway considers the reading just measured, regardless of the device's clock.
+ * - 3, `ownMs`, is the timestamp that the device has given.
+ * - 4, `isLive`, means that the gateway considers the values just measured, regardless of the device's clock.
  */
 export type ReportOrder = readonly [
   connection: number,
@@ -108,7 +109,10 @@ function isBacklog({ 2: arrivedMs, 3: ownMs, 4: isLive }: ReportOrder, earlier: 
   return (ownMs % 1000 === 0 ? ownMs + 999 : ownMs) < earlier[2];
 }
 
-/** Encodes the value of `orderHeader` for a report with this `timeMs`. */
+/**
+ * Encodes the value of `orderHeader` for a report with this `timeMs`. It has the connection and the arrival count and,
+ * if the device gave a timestamp, its offset from `timeMs` and possibly the word `live`.
+ */
 export function orderToHeader({ 0: connection, 1: arrival, 3: ownMs, 4: isLive }: ReportOrder, timeMs: number): string {
   if (ownMs === undefined) return `${connection} ${Math.floor(arrival)}`;
   return `${connection} ${Math.floor(arrival)} ${ownMs - timeMs}${isLive === true ? ' live' : ''}`;
