@@ -1,3 +1,7 @@
+/**
+ * Implements `scalebus device import` and its dry run. It reads devices from CSV, JSON lines or a workbook, sends each
+ * row to the directory, and prints errors and warnings with their line numbers.
+ */
 import { readFile } from 'node:fs/promises';
 import { Spellings } from '../../../config/spellings.js';
 import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../base/errors.js';
@@ -31,6 +35,7 @@ export interface ImportFlags {
 type Result = DevicePutTrial['result'];
 type Counts = Record<Result | 'bad', number>;
 type Put<PutResult> = (row: { device: string; entry: DeviceEntry }) => Promise<PutResult>;
+/** The outcome of one row: the directory's response (`answer`), or an error. */
 type Settled<PutResult> = { readonly line: number; readonly device?: string } & (
   | { readonly answer: PutResult }
   | { readonly error: ClusterError }
@@ -96,8 +101,8 @@ export async function dryRunImport(
     counts.bad += 1;
     work.print({ line, device, result: 'refused', why }, escapeControls(`refuse  ${path}:${line}: ${why}`));
   };
-  // Counts added devices per tenant. A tenant's own account omits the tenant from device names, so its key is
-  // `undefined`.
+  // Counts added devices per tenant, to compare them with `room`, the number that the tenant's quota still allows. A
+  // tenant's own account omits the tenant from device names, so its key is `undefined`.
   const addedByTenant = new Map<string | undefined, number>();
   for await (const row of putRows(work, path, flags, dryRunPut)) {
     const tenant = findTenant(row.device ?? '');

@@ -1,3 +1,8 @@
+/**
+ * Parses the files of `device import` into device names and directory entries. CSV files are often edited in
+ * spreadsheets, so the parser finds the header and the delimiter itself, skips rows of units and totals, and refuses
+ * values that a spreadsheet has damaged, such as a long id that was rounded to `1.23E+14`.
+ */
 import { CsvError, parse } from 'csv-parse/sync';
 import { dataDepthMax } from '../../../base/data.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
@@ -38,10 +43,14 @@ export interface DeviceFileOptions {
   readonly products?: readonly ProductModel[];
   /** Allows a device to appear again with other values. Applies only to JSON lines. */
   readonly takesRepeats?: boolean;
-  /** See `NumberHints.exact`. */
+  /**
+   * The values of a workbook's numeric cells. They always use a decimal point, so they say nothing about the format of
+   * the numbers in its text cells.
+   */
   readonly exact?: ReadonlySet<string>;
 }
 
+/** The header of a CSV file. `index` is its line, counted from 0. */
 interface Header {
   readonly index: number;
   readonly delimiter: string;
@@ -54,6 +63,10 @@ interface TypedColumns {
   readonly settings: ProductModel['settings'];
 }
 
+/**
+ * Everything that is needed to read the rows. `product` applies to rows that name none, and `typed` has the columns by
+ * product name.
+ */
 interface Table extends Header {
   readonly product: string | undefined;
   readonly typed: ReadonlyMap<string, TypedColumns>;

@@ -1,3 +1,8 @@
+/**
+ * Reads the settings of devices from the cells of a file for `device import`. A product can declare settings with a
+ * type and a unit. This file matches column titles to them, parses numbers and dates in local formats, and warns of
+ * likely typos in settings that have no declared type.
+ */
 import { DateColumn } from '../../../config/table-dates.js';
 import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -101,6 +106,7 @@ interface Finding {
   readonly text: string;
 }
 
+/** How many values of one setting are numbers, and how many are other strings. */
 interface Tally {
   numbers: number;
   texts: number;

@@ -1,3 +1,8 @@
+/**
+ * Helpers of the command `device want`, which sets desired values: the values that the cluster writes to devices until
+ * they report them. Its target is one device, a product or a label. With `--wait`, the command follows the devices
+ * until they have the values.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { hasFields } from '../../../base/value-paths.js';
 import type { GuestCommandRuntime } from '../../../host/commands/command.js';

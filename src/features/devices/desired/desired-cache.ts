@@ -26,8 +26,12 @@ const labelsMax = 16;
 const cachedMax = 256;
 
 /**
- * This node's cache of the desired values of products and labels. It merges them with a device's own desired values
- * into the `Goal` of that device. The rows stay encoded, which takes far less memory.
+ * This node's cache of the desired values of products and labels. Desired values are those that the cluster writes to
+ * devices until they report them. Each row has the values of one target, such as `boiler/*` or `site=north`, and a row
+ * without values is a tombstone. The rows stay encoded, which takes far less memory.
+ *
+ * The cache merges the rows with a device's own desired values into its goal, the values that this device should have.
+ * Its own values take precedence over those of its labels, and those over the product's.
  */
 export class DesiredCache {
   readonly #products: DirectoryContext['products'];
@@ -106,8 +110,8 @@ export class DesiredCache {
     if (cached !== undefined && cached.product === product) return cached.goal;
     const labels = targets.filter(isLabelSelector);
     const used = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
-    // Charge for decoding the rows. They can be far larger than the record, from which the caller estimated the cost of
-    // this device.
+    // Charge the directory's CPU budget for decoding the rows. They can be far larger than the record, from which the
+    // caller estimated the cost of this device.
     this.#throttle.spend(used.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice);
     const layers = [
       ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),

@@ -1,3 +1,7 @@
+/**
+ * Validates the input of `devices.want`, which sets desired values: the values that the cluster writes to devices until
+ * they report them.
+ */
 import { isLabelSelector } from '../../../cluster/access/scope.js';
 import { ClusterError } from '../../../base/errors.js';
 import { findJsonError } from '../../../base/json-data.js';
@@ -11,10 +15,7 @@ import { isSmall } from '../directory/activity.js';
 import { findName, nameToRef } from '../directory/device-name.js';
 import type { Values, DesiredSpec, DesiredChange } from './machine/desired-spec.js';
 
-/**
- * The device, product or label to which desired values apply. `name` has the same syntax as in the `devices`
- * permission.
- */
+/** The device, product or label to which desired values apply. `name` is `product/id`, `product/*` or `label=value`. */
 export interface Target {
   readonly kind: 'device' | 'product' | 'label';
   readonly name: string;

@@ -37,7 +37,11 @@ const options = {
   ),
 };
 
-/** Management operations on desired state. */
+/**
+ * The commands, HTTP routes and RPC methods that set (`want`), remove (`unwant`) and list (`wanted`) desired values,
+ * which the cluster writes to devices until they report them. A target is a device, a product or a label. The scope in
+ * an input limits the call to the devices of the caller's account.
+ */
 export const desiredOperations = [
   defineOperation({
     right: ['manage', 'devices'],
@@ -125,6 +129,7 @@ function toTenantValues(desired: WantedValues): WantedValues {
   return { ...desired, target: toOwnName(desired.target) };
 }
 
+/** Selects the nodes that support desired state, or returns `undefined` if all do. */
 async function findAble(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,

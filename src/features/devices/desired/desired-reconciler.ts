@@ -24,17 +24,19 @@ const retryMs = 5000;
 const noValues: ReadonlyMap<string, unknown> = new Map();
 
 /**
- * Reconciles the devices whose records this node owns with their desired values.
+ * Sends `write` commands to devices until they report their desired values. It handles the devices whose directory
+ * records this node owns. Records are grouped in slots, which move between nodes as a whole. A device's goal is the
+ * merged desired values that apply to it, and the sync state in its record tracks its progress towards that goal.
  *
- * `OwnedRecords` passes each record through `revise` before writing it, which updates the record's sync state and
- * schedules a write to the device if one is needed. When desired values or products change, or a slot is loaded, a
- * *walk* scans the slot and revises its records.
+ * `OwnedRecords` passes each record through `revise` before storing it, which updates the sync state and schedules a
+ * write to the device if one is needed. When desired values or products change, or a slot is loaded, a *walk* scans the
+ * slot and revises its records.
  *
  * A device that needs a write waits in `#due`, and is in `#writing` during the attempt. Invariants:
  * - At most one attempt runs for each device, and at most one walk for each slot.
- * - A device that is in sync or offline has no timer and no entry.
- * - Memory is bounded by `reconcilerLimits`. The records are the source of truth, so a device that does not fit into `#due`
- *   is found again by a later walk.
+ * - A device that is in sync or offline has no timer and is in neither collection.
+ * - Memory is bounded by `reconcilerLimits`. The records are the source of truth, so a device that does not fit into
+ *   `#due` is found again by a later walk.
  */
 export class DesiredReconciler implements RecordReviewer {
   readonly #context: DirectoryContext;
@@ -265,6 +267,7 @@ export class DesiredReconciler implements RecordReviewer {
   }
 }
 
+/** True if the device has a directory entry or a `claim`, which says where it is or was connected. */
 function isKnown({ entry, claim }: DeviceRecord): boolean {
   return entry !== undefined || claim !== undefined;
 }

@@ -4,8 +4,8 @@ import type { WantedValues, WantOptions } from '../api.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
 
 /**
- * Placement role that stores the desired values of products and labels. It does not exist in a cluster that has never
- * used desired state.
+ * Name of the placement role, a replicated key-value store, that has the desired values of products and labels. It does
+ * not exist in a cluster that has never used desired state.
  */
 export const desiredRole = 'wanted-state';
 
@@ -26,7 +26,11 @@ export interface RunningDesiredState {
 /** Maximum time after a start for which queries wait for the first read of the desired values. */
 const firstReadTimeoutMs = 5000;
 
-/** Loads the desired-state code lazily, when this node or another one first uses it. */
+/**
+ * Loads the code for desired state lazily, when this node or another one first uses it. Desired state is the values
+ * that the cluster writes to devices until they report them. The device directory calls `open` to start the code, and
+ * uses the getters to learn whether its responses can include desired values yet.
+ */
 export class DesiredStateLoader {
   readonly #context: DirectoryContext;
   readonly #load: () => Promise<() => RunningDesiredState>;
