@@ -39,7 +39,7 @@ interface TableCalls {
   readonly restore: [DesiredRows, undefined];
 }
 
-/** The result of a call, and the records that it changes. */
+/** The response of a call (`answer`), and the rows that it changes (`others`). */
 interface Handled<Kind extends keyof TableCalls> extends Pick<CallResult, 'others'> {
   readonly answer: TableCalls[Kind][1];
 }
@@ -53,13 +53,15 @@ const tombstonesMax = 200;
 const tombstoneBytesMax = 40;
 
 /**
- * Replicated table of the desired values of products and labels. The rows are the records of a placement role with one
- * slot, which only nodes that support desired state join.
+ * Replicated table of the desired values of products and labels, which the cluster writes to the matching devices until
+ * they report them. Each row belongs to a target, such as `boiler/*` or `site=north`. Placement stores the rows as a
+ * role with a single slot, so one node, the owner, handles all calls. Only nodes that support desired state join that
+ * role.
  *
  * Every node caches the whole table (`DesiredCache`), and the owner notifies all nodes after a change. Conflicts are
- * resolved for each target by last write wins on `changedMs`. Removing values leaves a tombstone for a while, so that a
- * merge does not bring them back. If the owner started without the previous records (`isPartial`), the nodes restore
- * them from their caches.
+ * resolved for each target by last write wins on `changedMs`. Removing values leaves a tombstone for a while, so that
+ * the merge after a partition does not bring them back. If the owner started without the previous records
+ * (`isPartial`), the nodes restore them from their caches.
  */
 export class DesiredTable {
   readonly #context: DirectoryContext;
@@ -112,8 +114,9 @@ export class DesiredTable {
   }
 
   /**
-   * Handles a call synchronously, and returns its writes instead of awaiting them. When several nodes join
-   * concurrently, the first write can need a new term, which waits for the running handlers.
+   * Handles a call synchronously, and returns its writes instead of awaiting them. Awaiting could deadlock: when
+   * several nodes join concurrently, the first write can need a new term of ownership, and that waits for the running
+   * handlers.
    */
   #handle({ key, body }: OwnedCall): CallResult {
     const { wire } = this.#deps;

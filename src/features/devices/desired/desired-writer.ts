@@ -11,15 +11,26 @@ import type { Claim } from '../machine/presence.js';
 import { beginWrite, endWrite, type Goal, type Review, type WriteResult } from './machine/device-sync.js';
 import { optionsOf, type Values } from './machine/desired-spec.js';
 
-/** A review together with the goal on which it is based. */
+/**
+ * The sync state of a device and the write that it needs, together with its goal: the merged desired values that apply
+ * to it.
+ */
 export type Reviewed = Review & { readonly goal: Goal | undefined };
 
 const replyTimeoutMs = 10_000;
-/** Costs in the directory's work budget: updating a record and sending a command each count as one typical device. */
+/**
+ * Costs in the directory's CPU budget: updating a record and sending a command each count as the work on one typical
+ * device.
+ */
 const recordCost = 1;
 const commandCost = 1;
 
-/** Writes the desired values to a device, one attempt at a time. Runs on the owner of the device's record. */
+/**
+ * Makes one attempt to send a device its desired values as a `write` command. `DesiredReconciler` decides when, and
+ * calls this on the node that owns the device's record. The attempt and its result are stored in the record's `sync`,
+ * so that another owner continues with the same backoff. The record's `claim` says to which node the device is
+ * connected, and has a `session` only while it is.
+ */
 export class DesiredWriter {
   readonly #context: DirectoryContext;
   readonly #owner: DirectoryOwner;
@@ -70,8 +81,8 @@ export class DesiredWriter {
   }
 
   /**
-   * Before a retry, fetches the values that the device's node has not forwarded yet. They can be buffered for longer
-   * than the backoff, and a device that has reported in time would get the write again.
+   * Before a retry, fetches the reported values that the device's node has not forwarded to the record yet. They can be
+   * buffered for longer than the backoff, and a device that has reported in time would get the write again.
    */
   async #fetchValues(name: string): Promise<void> {
     const { records } = this.#owner;

@@ -38,8 +38,12 @@ export function extend(host: FeatureHost): (parts: DesiredStateParts) => Running
 const restoreBatchSize = 64;
 
 /**
- * Desired state on one node. It applies changes, keeps its cache in sync with the table of products and labels
- * (`DesiredTable`), and reconciles the devices whose records this node owns (`DesiredReconciler`).
+ * Desired state on one node: the values that the cluster writes to devices until they report them. The values for one
+ * device are stored in its directory record, as `wish`, and those for products and labels in a replicated table
+ * (`DesiredTable`).
+ *
+ * This class applies changes to both, keeps its cache of the table up to date, and runs the `DesiredReconciler`, which
+ * sends the writes to the devices whose records this node owns.
  */
 class NodeDesiredState implements RunningDesiredState {
   readonly known: Promise<void>;
@@ -182,7 +186,8 @@ class NodeDesiredState implements RunningDesiredState {
     const tenants = this.#cache.replace(new Map([...rows, ...lost]));
     this.#digest = digest;
     const { records } = this.#parts.owner;
-    // No record was reviewed before the first read, because each would have seemed to have no goal.
+    // The reconciler is connected to the records only after the first read. Before it, devices would have seemed to
+    // have no desired values.
     if (records.reviewer === undefined) this.#records.walkAll();
     else this.#records.walkTenants(tenants);
     records.reviewer = this.#records;

@@ -1,8 +1,17 @@
+/**
+ * The activity of a device: the latest value of each property, and a short log of connects, refusals and commands.
+ * Parts of it can be in the device's record, on the node with its connection, and in backups. The functions here merge
+ * such parts, and enforce the size limits of one device.
+ */
 import { mergeByPath } from '../../../base/value-paths.js';
 import type { DeviceLogEntry } from '../api.js';
 import { isOlderValue, type ReportOrder } from '../api/machine/report-order.js';
 
-/** The latest value of a property. A partial value has only the fields that have changed since an earlier value. */
+/**
+ * The latest value of a property. The code reads the tuple by index: 0 name, 1 time, 2 value, 3 `isPartial`, 4 order, 5
+ * replaced value. A partial value has only the fields that have changed since an earlier value. The order is the
+ * position of its report among the device's reports, which decides which value is newer.
+ */
 export type LastValue = [
   name: string,
   timeMs: number,
@@ -29,7 +38,9 @@ export function findLastConnection({ values }: Activity): number {
   return values.reduce((last, { 4: order }) => Math.max(last, order?.[0] ?? 0), 0);
 }
 
-/** A line of a device's log, identified by its node and version. */
+/**
+ * A line of a device's log. `version` (index 0) orders the lines, and together with `node` (index 2) identifies one.
+ */
 export type LogLine = readonly [
   version: number,
   timeMs: number,

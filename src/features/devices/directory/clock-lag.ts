@@ -7,13 +7,19 @@ import { liveLagMs } from '../api/machine/report-order.js';
 const steadyCountMin = 3;
 const steadyMsMin = 60_000;
 
-/** Tracks how far the timestamps of a device lag behind their arrival. */
+/**
+ * Tracks how far the timestamps of a device lag behind their arrival. This distinguishes a device with a wrong clock,
+ * whose reports must still update its latest values, from one that sends a backlog of old reports.
+ */
 export class ClockLag {
   #lagMs = 0;
   #sinceMs = 0;
   #count = 0;
 
-  /** Records the next report, and returns whether it was measured just now: its lag is either small or steady. */
+  /**
+   * Records the next report, whose device timestamp is `ownMs`. Returns whether it was measured just now: its lag is
+   * either small or steady.
+   */
   isLive(nowMs: number, ownMs: number): boolean {
     const lagMs = nowMs - ownMs;
     if (this.#count === 0 || Math.abs(lagMs - this.#lagMs) > liveLagMs) {

@@ -20,6 +20,7 @@ import { findGivenMs } from '../../../config/given-time.js';
 
 /** A command with validated options. */
 export interface CommandPlan {
+  /** The command itself, as it is sent to the device's node. */
   readonly order: OutgoingCommand;
   /** How long the command stays queued for an offline device. If undefined, it is not queued. */
   readonly keepMs: number | undefined;
@@ -71,7 +72,13 @@ export function planCommand(name: string, input: unknown, options: SignedOptions
   return { order, keepMs: ifOffline === 'keep' ? keepMs : undefined, signal, by: options[commandedBy] };
 }
 
-/** Sends commands from callers on this node to any device of the cluster, and queues them for offline devices. */
+/**
+ * Sends commands from callers on this node to any device of the cluster, and queues them for offline devices.
+ *
+ * A command for a device that is connected here (`held`) goes to it directly. Otherwise the device's record is read
+ * from the node that owns it, and its `claim` says where the device is connected. The record also has the queued
+ * commands (`kept`) and their outcomes (`ended`).
+ */
 export class ClusterCommands {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
@@ -126,8 +133,8 @@ export class ClusterCommands {
   }
 
   /**
-   * Fast path for a device that is connected to this node. Resolves with `undefined` if the device has gone, or if its
-   * server may be able to relay the command at another node.
+   * Fast path for a device that is connected to this node. Resolves with `undefined` if the device has gone. It also
+   * does so if the device talks through a server, such as another broker, that may now be connected to another node.
    */
   async #sendLocally(
     held: HeldDevice,

@@ -1,3 +1,8 @@
+/**
+ * Converts between errors and the outcomes of device commands. Inside the directory a failure is a value with a
+ * `reason`, so that it can be stored and sent between nodes. The reason also shows whether the command may have reached
+ * the device, which decides whether it can be queued or tried elsewhere.
+ */
 import { ClusterError, type ErrorCode, mayHaveRun, notRun, readField, withoutCode } from '../../../base/errors.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import type { DeviceCommandFailure, DeviceCommandOutcome, DeviceCommandResult } from '../api.js';

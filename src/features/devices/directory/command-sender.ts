@@ -9,8 +9,8 @@ import type { DirectoryContext } from './directory-context.js';
 import { requestOnBus } from './legacy-commands.js';
 
 /**
- * Routes a command to the node that holds its device. Another node is tried only if the command was definitely not
- * sent. No method rejects.
+ * Routes a command to the node to which its device is connected, called its holder. Another node is tried only if the
+ * command was definitely not sent. No method rejects.
  */
 export class CommandSender {
   readonly #context: DirectoryContext;
@@ -21,7 +21,10 @@ export class CommandSender {
     this.#holders = holders;
   }
 
-  /** @param claim - The claim in the device's record, which says where the device is connected. */
+  /**
+   * @param claim - The part of the device's record that says where it is connected. It has a `session` only while a
+   * node holds the device, and `isOld` if that node runs an earlier release, which takes commands only from the bus.
+   */
   async send(
     name: string,
     claim: Claim | undefined,
@@ -42,6 +45,7 @@ export class CommandSender {
     return second ?? first ?? (claim === undefined ? this.#request(name, order, signal) : explainAbsence(name, claim));
   }
 
+  /** Sends a command through one node. Resolves with `undefined` if that node does not hold the device. */
   sendTo(
     node: string,
     name: string,
@@ -54,8 +58,8 @@ export class CommandSender {
   }
 
   /**
-   * Tries each relay node in turn, because the server that carries the device's messages may have reconnected to any
-   * node.
+   * Tries each node in turn for a device that talks through a server, such as another broker, because that server may
+   * have reconnected to any node.
    */
   async #relay(
     name: string,

@@ -8,6 +8,7 @@ export interface DeferredSlotsCallbacks {
    * tick.
    */
   mayWait(): boolean;
+  /** Starts the write of one device's values. */
   send(name: string): void;
 }
 
@@ -20,9 +21,10 @@ const namesPerTick = 250;
 const roundMs = 1000;
 
 /**
- * Defers the writes of devices whose latest values are held by a backup. Slots are sent in rotation, so that one write
- * stores all devices of a slot, and the number of writes does not grow with the number of reports. While few slots are
- * pending, each is sent after about a second.
+ * Schedules the writes of latest values to device records when there is no hurry, because a backup on another node
+ * already has the values. Records are grouped in slots, and one write can store all devices of a slot. The slots are
+ * therefore sent in rotation, so that the number of writes does not grow with the number of reports. While few slots
+ * are pending, each is sent after about a second.
  */
 export class DeferredSlots {
   readonly #clock: Clock;

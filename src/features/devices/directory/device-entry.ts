@@ -1,3 +1,7 @@
+/**
+ * Validates and applies the changes that `devices.put` makes to an entry: the stored parent, labels, settings, secrets
+ * and disabled flag of a device. The name of an encrypted secret begins with `sealedMark`.
+ */
 import { dataDepthMax, isPlainObject } from '../../../base/data.js';
 import { ClusterError } from '../../../base/errors.js';
 import { findJsonError } from '../../../base/json-data.js';
@@ -93,8 +97,8 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
 }
 
 /**
- * The size of an entry for the heap guard. Disabling a device or giving it secrets of typical length does not change
- * the size, so the guard never refuses that.
+ * The size of an entry for the heap guard, which refuses growth while memory is short. Disabling a device or giving it
+ * secrets of typical length does not change the size, so the guard never refuses that.
  */
 export function weighEntry(entry: DeviceEntry | undefined, wire: DirectoryWire): number {
   const { parent, labels, settings, secrets } = entry ?? {};

@@ -1,3 +1,8 @@
+/**
+ * Implements `devices.history`. The past reports of a device can be in three places: a stream that records its topic,
+ * the recorded history that the feature `history` keeps, or a database that a bridge writes. Unless the caller chooses
+ * one, they are read from the stream and the recorded history.
+ */
 import { findDurationMs } from '../../../config/units.js';
 import { textToTime } from '../../../base/date-text.js';
 import { reportTopic } from '../api/device-topic.js';

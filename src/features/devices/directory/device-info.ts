@@ -1,3 +1,8 @@
+/**
+ * Converts the directory's record of a device to what callers and watchers see, and checks devices against the filters
+ * of `list`, `count` and `watch`. A record has the device's `entry` with its labels and settings, its `claim` with its
+ * state and node, and `sync` with its progress towards the desired values.
+ */
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { findTenant, toOwnName } from '../../../base/tenant-names.js';
 import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus, DeviceWanted } from '../api.js';
@@ -7,7 +12,10 @@ import type { DeviceRecord } from './device-record.js';
 import { secretNamesOf } from './sealed-secrets.js';
 import { type Labels, selects } from '../../../cluster/access/scope.js';
 
-/** The state of a device as its owner sends it to watchers, with the fields that their filters need. */
+/**
+ * The state of a device as the node that owns its record sends it to watchers, with the fields that their filters need.
+ * `version` is the record's revision.
+ */
 export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'parent'> {
   readonly version: number;
   /** The epoch of the node to which the device is connected. */

@@ -1,3 +1,8 @@
+/**
+ * Lists and counts devices across the cluster. Their records are divided into slots, and each slot is owned by one
+ * node. A query goes to every node once, through `holders`, and each responds for the slots that it owns. Slots that no
+ * response covers are then queried one by one, through `owners`.
+ */
 import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.js';
 import { ClusterError } from '../../../base/errors.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.js';

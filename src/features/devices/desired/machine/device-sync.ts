@@ -1,3 +1,8 @@
+/**
+ * The state machine that decides when to write desired values to one device. It compares the device's reported values
+ * with its goal, plans a write of those that differ, and backs off while the device does not follow. It does no I/O:
+ * the caller stores the `Sync` and sends the writes. A `session` is the number of one connection of the device.
+ */
 import { withoutUndefined } from '../../../../base/option-checks.js';
 import type { Random } from '../../../../base/random.js';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
@@ -46,7 +51,7 @@ export interface SyncInput {
   readonly nowMs: number;
 }
 
-/** A write, and the earliest time at which to send it. */
+/** A write, and the earliest wall time at which to send it. 0 means immediately. */
 export interface PlannedWrite {
   readonly values: Values;
   readonly dueMs: number;
@@ -58,7 +63,10 @@ export interface Review {
   readonly write?: PlannedWrite;
 }
 
-/** Result of a write. With `unknown`, it may or may not have arrived. */
+/**
+ * Result of a write. `taken`: the device accepted it, and `countsAsDelivery` is true if it had a value with
+ * `confirm: 'delivery'`. `unsent`: it definitely was not sent. `unknown`: it may or may not have arrived.
+ */
 export type WriteResult =
   | { readonly kind: 'taken'; readonly countsAsDelivery: boolean }
   | { readonly kind: 'refused'; readonly why: string }

@@ -6,8 +6,8 @@ interface Waiting {
 }
 
 /**
- * Bounded queue of the devices that wait for a write, each with its due time. The caller finds the devices that do not
- * fit by scanning their records again.
+ * Bounded queue of the names of devices that wait for a write of their desired values, each with its due time. The
+ * caller finds the devices that do not fit by scanning their records again.
  */
 export class DueNames {
   readonly #limits: { readonly readyMax: number; readonly waitingMax: number };
