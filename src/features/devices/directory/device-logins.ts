@@ -13,11 +13,16 @@ import { OverlapTimers } from './secrets/overlap-timers.js';
 import { thrownToFields } from '../../../base/handler-bugs.js';
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 
-/** A device that is trying to come online. If `verify` is set, it must prove that it knows a secret. */
+/**
+ * A device that is trying to come online. `via` is the parent device that carries its messages. If `verify` is set, the
+ * device must prove that it knows one of its stored secrets.
+ */
 export interface LoginApplicant {
   readonly device: DeviceRef;
   readonly via?: DeviceRef | undefined;
+  /** True if the device is admitted only if its entry names `via` as its parent. */
   readonly needsParent?: boolean;
+  /** True if the device logs in without a secret, which is refused if its entry has any. */
   readonly isProofMissing?: boolean;
   readonly verify?: (secrets: Readonly<Record<string, string>>) => boolean;
   /** Name of the only secret that `verify` reads. */
@@ -35,10 +40,12 @@ export type Register = (name: string, parent?: string) => Promise<boolean>;
 type Refusal = readonly [verdict: DeviceVerdict, why: string];
 
 /**
- * Decides which devices may connect, based on their directory entry and their product. It does not depend on the
- * registry.
+ * Decides which devices may connect, for the gateways of this node. It reads the device's directory entry from the node
+ * that owns its record, and applies the policy of its product for unknown devices and unreachable records. It does not
+ * depend on the registry.
  */
 export class DeviceLogins {
+  /** Closes the connections that used an old secret, when that secret expires after a rotation. */
   readonly overlaps: OverlapTimers;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
@@ -123,6 +130,7 @@ export class DeviceLogins {
     }
   }
 
+  /** Decrypts the secrets of an entry. Returns `undefined` if that fails. */
   #open(name: string, stored: DeviceEntry): DeviceEntry | undefined {
     const { dataKeys, onPlainSecret, logger } = this.#context;
     try {
@@ -136,6 +144,10 @@ export class DeviceLogins {
     }
   }
 
+  /**
+   * Returns a refusal, the proof of the secret that matched, or `undefined` to admit the device without a secret.
+   * `isOpen` is true if the product also admits unknown devices.
+   */
   #checkEntry(
     { disabled, parent, secrets }: DeviceEntry,
     { via, verify, isProofMissing, secretName }: LoginApplicant,

@@ -1,3 +1,9 @@
+/**
+ * The record in which the directory stores one device, with its binary format and its merge after a partition. Records
+ * are divided into slots, and the node to which a slot is assigned is their owner. The node to which a device is
+ * connected holds it, and reports that to the owner in a claim: a versioned statement of where the device is and in
+ * which state. Versions and revisions follow the wall time in microseconds.
+ */
 import { BytePool } from '../../../base/byte-pool.js';
 import { sameBytes } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -34,12 +40,13 @@ export interface QueuedCommand extends OutgoingCommand {
 }
 
 /**
- * Everything that the cluster stores about one device. At the record's owner, each `input` and `output` may be a
- * `PackedValue`.
+ * Everything that the cluster stores about one device. At the record's owner, the `input` and `output` of each command
+ * may be a `PackedValue`, which is still encoded.
  */
 export interface DeviceRecord {
   /** Increases with each change of the claim, the entry or the desired state. */
   readonly revision: number;
+  /** The parent, labels, settings and secrets of the device. Missing if it was never registered, or was removed. */
   readonly entry?: DeviceEntry | undefined;
   /** The revision at which the entry was last changed or removed. */
   readonly entryRevision?: number | undefined;
@@ -58,7 +65,10 @@ export interface DeviceRecord {
   readonly wish?: DesiredSpec | undefined;
   /** How far the device has reached its desired state. */
   readonly sync?: Sync | undefined;
-  /** An encoded `Activity`, which most readers of a record do not need. */
+  /**
+   * The latest values and the log of the device (`Activity`). They stay encoded, because most readers of a record do
+   * not need them.
+   */
   readonly activity?: Uint8Array | undefined;
 }
 
@@ -68,7 +78,10 @@ export const noRecord: DeviceRecord = { revision: 0 };
 /** Maximum number of command outcomes that are stored per device. */
 export const endedMax = 32;
 
-/** The fixed-size header of an encoded record. A scan of a slot reads only headers. */
+/**
+ * The fixed-size header of an encoded record. A scan of a slot reads only headers. `hasKept` is true if commands are
+ * queued.
+ */
 export interface RecordHead {
   readonly hasKept: boolean;
   readonly hasEntry: boolean;
@@ -216,8 +229,9 @@ export class DirectoryWire {
   }
 
   /**
-   * Merges the records from the sides of a partition. The later entry wins, except that an entry from a partial side
-   * never replaces one from a complete side.
+   * Merges the records from the sides of a partition. The later entry wins, except that an entry from a side that
+   * started without the earlier records (`isPartial`) never replaces one from a complete side. Calls `dropped` if a
+   * different entry has lost.
    */
   merge(name: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array {
     const all = sides.map(({ value, isPartial = false }) => ({ record: this.readRecord(value), isPartial }));
@@ -249,7 +263,10 @@ export class DirectoryWire {
   }
 }
 
-/** Maps the input of each queued command, and the output of each finished one. See `replaceValues` for `place`. */
+/**
+ * Maps the input of each queued command, and the output of each finished one. `place` names the list and the index of
+ * the value, such as `kept 0` or `ended 3`.
+ */
 export function mapValues(record: DeviceRecord, change: (value: unknown, place: string) => unknown): DeviceRecord {
   const kept = record.kept?.map((one, at) => ({ ...one, input: change(one.input, `kept ${at}`) }));
   const ended = record.ended?.map(

@@ -11,6 +11,10 @@ import { childKey, type IndexHit, tokenKey } from './record-index.js';
 export interface SearchDeps {
   readonly holders: Holders;
   readonly secrets: Secrets;
+  /**
+   * Total number of slots into which the records are divided. A search is complete when the nodes have covered all of
+   * them.
+   */
   readonly slots: number;
 }
 
@@ -22,8 +26,9 @@ interface SearchResult {
 }
 
 /**
- * Finds devices that do not present their full name: children by id, and devices by token. The methods reject with
- * `unavailable` if the result may be in unreachable records.
+ * Finds devices that do not present their full name: a child by its id and its parent, and a device by its access
+ * token. Records are distributed by name, so each query goes to all nodes, which look up its keys in an index of their
+ * own records. The methods reject with `unavailable` if the result may be in unreachable records.
  */
 export class DeviceSearch {
   readonly #context: DirectoryContext;

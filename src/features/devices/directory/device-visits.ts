@@ -1,3 +1,9 @@
+/**
+ * Handles a second client that sends messages for a device, such as a script that reports for a device that is also
+ * connected itself. The node with the device's connection holds it, and gets its commands. The second client is a
+ * visitor: its messages count as the device's, but it must not take that connection's place. The `claim` in the
+ * device's record names the node that holds it.
+ */
 import { after } from '../../../base/clock.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { endsInTime, within } from '../../../base/time/waiting.js';

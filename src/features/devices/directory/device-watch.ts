@@ -25,17 +25,22 @@ interface Watched {
 const repairMs = 10_000;
 
 /**
- * The iterator behind one `watch` call. It subscribes to the state events that the record owners publish. Events can be
- * lost when a node fails, so it also periodically compares each slot with its owner. Changes are coalesced: a slow
- * reader gets only the latest state of each device.
+ * The iterator behind one call of `devices.watch`. Device records are divided into slots, and the node that owns a slot
+ * publishes an event for each change of state, to which this class subscribes. Events can be lost when a node fails, so
+ * it also periodically compares each slot with its owner. Changes are coalesced: a slow reader gets only the latest
+ * state of each device.
  */
 export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefined> {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #filter: ScopedFilter;
   readonly #all: Set<DeviceWatch>;
+  /** The watched devices by slot, and then by name. */
   readonly #slots = new Map<number, Map<string, Watched>>();
-  /** The owner's digest of each slot that has had no event since it was read. */
+  /**
+   * The owner's hash of each slot that has had no event since it was read. While it is unchanged, the owner sends no
+   * states.
+   */
   readonly #digests = new Map<number, number>();
   /** Devices whose state may differ from the one that the reader got last. */
   readonly #changed = new Set<Watched>();

@@ -1,3 +1,7 @@
+/**
+ * The CPU budget that keeps the device directory from blocking the event loop. Its code states the cost of each piece
+ * of work before doing it, and waits for a later turn of the event loop when the current turn's budget is used up.
+ */
 import type { Clock } from '../../../base/clock.js';
 import { TurnBudget } from '../../../base/time/turn-budget.js';
 

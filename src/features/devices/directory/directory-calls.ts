@@ -1,3 +1,9 @@
+/**
+ * The messages of the device directory. Each device has one record, records are divided into slots, and the node to
+ * which a slot is assigned is their owner. The node to which a device is connected is its holder. It sends the owner
+ * the device's activity (latest values and log) and its claims, which are versioned statements of where the device is
+ * and in which state. A session is one connection of a device, and a later one has a higher number.
+ */
 import type { SortedPage } from '../../../base/collections/sorted-pages.js';
 import type { Claim } from '../machine/presence.js';
 import type { SecretChange } from '../machine/secret-notes.js';
@@ -31,9 +37,9 @@ export interface Eviction {
   readonly version: number;
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
   /**
-   * If set, nothing is evicted. The session `stays` holds the device, but the stored values are from the connection
-   * `version`, which would wrongly count as later. `session` is then -1, so that an earlier release only learns the
-   * version.
+   * If set, nothing is evicted. The session `stays` still holds the device, but the stored values are from a connection
+   * with the higher number `version`, so its new values would wrongly count as older. The holder then raises its
+   * connection number. `session` is -1, so that an earlier release only learns the version.
    */
   readonly stays?: number;
 }
@@ -47,7 +53,8 @@ export interface SlotCursor {
 export interface OwnerCalls {
   /**
    * Reads a record. It includes only the outcome of the command `outcomeOf`, unless it has nothing but outcomes. Nodes
-   * of earlier releases send no input, and get all outcomes.
+   * of earlier releases send no input, and get all outcomes. `isPartial` means that the owner started without the
+   * slot's earlier records, so an empty record proves nothing.
    */
   readonly get: [
     { readonly outcomeOf?: string; readonly withWanted?: true } | undefined,
@@ -61,6 +68,10 @@ export interface OwnerCalls {
   ];
   /** Changes the desired values of the device. */
   readonly want: [DesiredChange, { readonly wish: DesiredSpec; readonly isChanged: boolean }];
+  /**
+   * Adds or changes an entry. With `bySelf`, the device is being registered by its own login, and an existing entry
+   * stays unchanged.
+   */
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
   readonly secret: [SecretChange, { readonly refusal?: string }];
   readonly tryPut: [DeviceEntry, DevicePutTrial];
@@ -74,8 +85,9 @@ export interface OwnerCalls {
   /** Applies updates to the devices of one slot, and returns the sessions that the sender must end. */
   readonly tell: [readonly DirectoryUpdate[], readonly Eviction[]];
   /**
-   * If the digest differs, returns the devices that the records assign to this holder, with the hashes of their
-   * versions.
+   * Lets a holder check its devices against the records. `holder` is the hash of the node, and `digest` the sum of the
+   * version hashes of its devices. If the digest differs, returns the devices that the records assign to this holder,
+   * with their version hashes.
    */
   readonly compare: [
     { readonly holder: number; readonly digest: number },

@@ -17,9 +17,15 @@ export interface DirectoryContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly products: Pick<Products, 'find' | 'changes'>;
+  /**
+   * The CPU budget that spreads the directory's work over turns of the event loop. The work on one typical device costs 1.
+   */
   readonly throttle: TurnBudget;
+  /** Tracks the cluster's own downtime, which does not count against the timeouts of devices. */
   readonly uptime: Uptime;
+  /** Records commands in the device history. */
   readonly notes: HistoryNotes;
+  /** Lets a firmware rollout delay the writes of desired values to a device. */
   readonly hold: Pick<MessageHold, 'isUpdating'>;
   readonly dataKeys: DataKeys;
   /** Called when this node has stored or read an unencrypted secret. */

@@ -48,8 +48,10 @@ type Handlers = {
  * Serves the device records that this node owns, and routes calls for other records to their owners.
  *
  * Records are divided into slots, which placement assigns to nodes and replicates. All changes of a record go through
- * its owner: entries and queued commands from callers, and claims and latest values from the holder, which is the node
- * to which the device is connected. The owner decides between competing claims, and evicts the session that loses.
+ * its owner. Callers send entries (labels, settings, secrets) and queued commands. The holder, which is the node to
+ * which the device is connected, sends latest values and claims. A claim states where the device is and in which state,
+ * and its session identifies the connection. The owner decides between competing claims, and evicts the session that
+ * loses.
  *
  * Invariants:
  * - Every call is idempotent, because placement repeats it after a failover.
@@ -64,11 +66,15 @@ export class DirectoryOwner implements Owners {
   readonly index: RecordIndex;
   /** Called when values of a device are dropped, for example at a limit. */
   onDrop: (name: string, why: string) => void = () => undefined;
-  /** See `SweepHandlers.onOrphan`. */
+  /**
+   * Called for a device whose node is gone, but which stays online for a time after each message, so that this node can
+   * take it over.
+   */
   onOrphan: (name: string, claim: Claim) => void = () => undefined;
   /** Changes the desired values of a device. The desired state module sets this when it is loaded. */
   changeDesiredValues: (name: string, change: OwnerCalls['want'][0]) => Promise<OwnerCalls['want'][1]> = () =>
     Promise.reject(desiredUnavailableError());
+  /** Loads the code for desired state on first use. */
   readonly #desiredGate: DesiredStateLoader;
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
@@ -96,7 +102,7 @@ export class DirectoryOwner implements Owners {
     remove: ({ key }) => this.#remove(key),
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
     keep: async ({ key, body }, command) => {
-      // The cost is higher, because the command is validated and encoded twice.
+      // The cost in the CPU budget is higher, because the command is validated and encoded twice.
       await this.#context.throttle.awaitTurn((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
       return this.#commandQueue.keep(key, command);
     },
@@ -148,7 +154,7 @@ export class DirectoryOwner implements Owners {
     for (let key = 0; this.#slotKeys.size < slots; key += 1) this.#slotKeys.set(role.slotOf(`${key}`), `${key}`);
   }
 
-  /** See `PlacedRole.missingNodes`. */
+  /** The nodes that have stored records but have not returned since a restart of the whole cluster. */
   get missingNodes(): readonly string[] {
     return this.#records.role.missingNodes;
   }
@@ -392,8 +398,8 @@ function toGetResponse(record: DeviceRecord, request: OwnerCalls['get'][0], wire
 }
 
 /**
- * Detects stored values from a connection with a higher number than the current one, and creates the notice for the
- * holder. See `Eviction.stays`.
+ * Detects stored values from a connection with a higher number than the current one, next to which new values would
+ * count as older. Returns a notice that evicts nothing (`stays`), and makes the holder raise its connection number.
  */
 function findOvertaken(
   name: string,

@@ -33,7 +33,15 @@ const devicesMax = 100_000;
  */
 const retryMs = 5000;
 
-/** Tracks the devices of one edge at a hub, for the duration of one connection. */
+/**
+ * Enters the devices of one edge in the directory of its hub, for the duration of one connection. An edge is a cluster
+ * in another place that connects to this one. It sends the state of each device, and each online device is attached to
+ * this node as if it were connected here, with its commands forwarded to the edge. The edge's reports become latest
+ * values.
+ *
+ * In the methods, `own` is a device's name at the edge, and `name` its name at the hub, which includes the edge's
+ * prefix.
+ */
 export class EdgeDevices {
   readonly #context: DirectoryContext;
   readonly #held: HeldDevices;
@@ -142,7 +150,10 @@ export class EdgeDevices {
     this.#devices.set(name, attached);
   }
 
-  /** Called when the connection has ended. The state of the edge's devices is then unknown. */
+  /**
+   * Called when the connection has ended. The state of the edge's devices is then unknown. `isReplaced` returns true if
+   * the edge already has a newer connection.
+   */
   async end(isReplaced: () => boolean): Promise<void> {
     this.#isEnded = true;
     this.#waiting.clear();

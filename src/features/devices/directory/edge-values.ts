@@ -1,3 +1,8 @@
+/**
+ * The edge's side of the channel that makes its devices visible at its hub, the central cluster to which it connects.
+ * The edge streams the states of its devices. The hub may have missed reports while they were disconnected, so it
+ * requests each device's latest values, which travel in the same stream.
+ */
 import type { Clock } from '../../../base/clock.js';
 import { PushQueue } from '../../../base/collections/push-queue.js';
 import { ClusterError, errorText } from '../../../base/errors.js';

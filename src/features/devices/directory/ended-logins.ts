@@ -16,9 +16,10 @@ export interface EndedLoginsDeps {
 }
 
 /**
- * The latest login revocation of each device. Every node stores those that it has received, and fetches those of a peer
- * whenever their link comes up. A node that was unreachable thus catches up, even if the record's owner has gone in the
- * meantime.
+ * The latest login revocation of each device. When a device is removed, disabled or given a new secret, all nodes are
+ * notified to close its connections. Every node stores the revocations that it has received, and fetches those of a
+ * peer whenever their link comes up. A node that was unreachable thus catches up, even if the node that issued the
+ * revocation has gone in the meantime.
  */
 export class EndedLogins {
   readonly #deps: EndedLoginsDeps;

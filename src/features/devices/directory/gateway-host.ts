@@ -40,18 +40,20 @@ export interface HostPeers extends VisitPeers {
 }
 
 /**
- * Sends a command through a client that does not hold the device; see `DevicePort.command`. Returns `undefined` if the
- * gateway has no such client.
+ * Sends a command for a device that talks through a server, such as another broker, over any suitable client of a
+ * gateway. `route` has the topic and client of the device's last message. Resolves with the command's output, or
+ * returns `undefined` if the gateway has no such client.
  */
 export type Relay = (device: DeviceRef, route: LastRoute, command: PortCommand) => Promise<unknown> | undefined;
 
 /**
- * The interface between the gateways of a node and the device directory. There is one per node, shared by all its
- * gateways.
+ * The interface between the gateways of a node and the device directory. A gateway decodes the messages of the devices
+ * on one listener. There is one host per node, shared by all its gateways.
  *
- * Gateways call it to check logins, to attach devices and to write their logs. Attached devices are tracked in `held`,
- * which publishes `online` and `offline`. In the other direction it delivers commands to devices, both from calls to
- * this node and from requests on the bus.
+ * Gateways call it to check logins, to attach devices, which marks them as online here, and to write their logs. The
+ * node then holds these devices: they are tracked in `held`, which publishes `online` and `offline`. In the other
+ * direction the host delivers commands, both from calls to this node and from requests on the bus, through the `port`
+ * that the gateway supplied for each device.
  *
  * While at least one gateway is open, it has two subscriptions: one responder for all command topics, and one for the
  * `online` events of other nodes, which show that a device has moved.
@@ -118,8 +120,9 @@ export class GatewayHost {
   }
 
   /**
-   * Decides whether a device may come online. The result is synchronous if its product accepts every device and there
-   * is no `check`. Logs a refusal. Never rejects.
+   * Decides whether a device may come online. `via` is the parent that carries it. `check` forces a check of its entry,
+   * and with `parent` the entry must name `via`. The result is synchronous if its product accepts every device and
+   * there is no `check`. Logs a refusal. Never rejects.
    */
   admit(device: DeviceRef, via?: DeviceRef, check?: ChildCheck): DeviceVerdict | Promise<DeviceVerdict> {
     if (findName(device) === undefined) return 'not-authorized';
@@ -175,7 +178,7 @@ export class GatewayHost {
     if (name !== undefined) this.held.log(name, kind, text);
   }
 
-  /** Counts and logs dropped data of a device. See `HeldDevices.reportDrop`. */
+  /** Counts dropped data of a device, and logs each reason at most once a minute. */
   reportDrop(device: DeviceRef, why: string): void {
     this.held.reportDrop(refToName(device), why);
   }
