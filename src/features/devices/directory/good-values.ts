@@ -5,8 +5,8 @@ import { isHeavy } from '../../../io/codec/known-bytes.js';
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Returns the properties of a report without the paths listed in its `quality`. Only these good values go into the
- * latest values and the history.
+ * Returns the properties of a report without the paths listed in its `quality`, where a protocol marks values as bad or
+ * stale, as in `{ 'Motor.rpm': 'bad' }`. Only the remaining values go into the latest values and the history.
  */
 export function goodValues(properties: Fields, quality: unknown): Fields {
   return hasFields(quality) ? withoutPaths(properties, quality, '') : properties;

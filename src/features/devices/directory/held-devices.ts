@@ -22,6 +22,7 @@ import { toOwnName } from '../../../base/tenant-names.js';
 export interface HeldDevice {
   readonly name: string;
   readonly ref: DeviceRef;
+  /** The gateway's interface to the device, through which commands are sent. */
   readonly port: DevicePort;
   /** The edge behind which the device is, if any. The edge publishes its events and responds on its command topics. */
   readonly edge: string | undefined;
@@ -42,7 +43,10 @@ export interface HeldDevice {
    * 0, the next claim assigns it.
    */
   session: number;
-  /** Connection number for `ReportOrder`. Initially the version of the device's first claim. */
+  /**
+   * The connection number in the order of the device's reports: values from a higher number count as newer. Initially
+   * the version of the device's first claim. While it is 0, the next claim assigns it.
+   */
   connection: number;
   /** Tracks the device's clock. Created by the first report with a timestamp. */
   lag: ClockLag | undefined;
@@ -54,7 +58,7 @@ export interface HeldDevice {
   heardAt: MonotonicMs;
   /**
    * For a device with `onlineForMs`: a message at or after this time needs a new claim, because it keeps the device
-   * online beyond what the last claim covers.
+   * online beyond what the last claim covers. 0 forces a new claim, and other devices have `Infinity`.
    */
   renewAt: number;
   cancelTimer: CancelTimer | undefined;
@@ -66,7 +70,10 @@ const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported
  * Nodes of earlier releases treat two connections within this time as simultaneous, and let the greater node name win.
  */
 const concurrentMs = 1000;
-/** A session with `givesWay` is backdated by this many microseconds, so that it loses against a concurrent one. */
+/**
+ * The session of a client that has not subscribed to commands (`givesWay`) is backdated by this many microseconds, so
+ * that it loses against a concurrent one.
+ */
 const givesWayUs = 1_000_000;
 
 /** Time within which the record's owner is expected to respond to the first claim of a connection. */
@@ -79,12 +86,13 @@ const firstResponseMs = 5000;
 const claimExtensionShare = 0.25;
 
 /**
- * Tracks the devices that this node holds, publishes their `online` and `offline` events, and keeps their records up to
- * date.
+ * Tracks the devices that this node holds, which means that they are online here. It publishes their `online` and
+ * `offline` events, and keeps their directory records up to date. Records are divided into slots, and the owner of a
+ * record is the node to which its slot is assigned, usually another one.
  *
- * Gateways and edges attach devices. Each change creates a claim, a versioned statement of where a device is and in
- * which state, which the outbox sends to the record's owner. The owner decides between the claims of different nodes by
- * their sessions, and evicts the loser.
+ * Gateways and edges attach devices. Each change creates a claim, a statement of where a device is and in which state,
+ * which the outbox sends to the record's owner. Its version follows the wall time in microseconds. The owner decides
+ * between the claims of different nodes by their sessions, and evicts the loser.
  *
  * A device is `online`, `silent` (connected, but without a message for `quietMs`) or `ended`. A device with
  * `onlineForMs` stays online without a connection, and ends when that time has passed. If its node is lost, the
@@ -107,7 +115,7 @@ export class HeldDevices {
   readonly #rounds: Rounds;
   readonly #log: LimitedLog;
   readonly #dropLimit = new KeyLimit(60_000, 10_000);
-  /** Number of reports that this node has ordered. See `arrival` in `ReportOrder`. */
+  /** Number of reports that this node has ordered. It orders the reports within one connection. */
   #arrivalCount = 0;
   #isStopped = false;
 
@@ -153,7 +161,10 @@ export class HeldDevices {
     return new DeviceHandle(this, held, slot);
   }
 
-  /** Returns the order of a report that arrives now. Without `held`, its connection is unknown. */
+  /**
+   * Returns the order of a report that arrives now: its connection number, arrival count and arrival time, then the
+   * device's timestamp `ownMs` (index 3), and whether it was just measured. Without `held`, its connection is unknown.
+   */
   nextOrder(held: HeldDevice | undefined, ownMs: number | undefined): ReportOrder {
     this.#arrivalCount += 1;
     const nowMs = this.#context.clock.wallMs();
@@ -163,7 +174,10 @@ export class HeldDevices {
     return held.lag.isLive(nowMs, order[3]) ? [order[0], order[1], nowMs, order[3], true] : order;
   }
 
-  /** Raises the connection number of a device above that of its stored values. See `Eviction.stays`. */
+  /**
+   * Called when the record has values from a higher connection number (`version`) than that of the current session
+   * (`stays`). Raises the device's connection number, because its new values would otherwise count as older.
+   */
   onOvertaken({ name, stays, version }: Eviction): void {
     const { clock } = this.#context;
     const held = this.find(name);
@@ -231,8 +245,9 @@ export class HeldDevices {
   }
 
   /**
-   * Returns the `since` of a device's updates. For a held device it is the time of its connection, because a connection
-   * that has missed a removal still belongs to the removed device.
+   * Returns the `since` of a device's updates: a time in microseconds, such that a later removal of the device
+   * invalidates them. For a held device it is the time of its connection, because a connection that has missed a
+   * removal still belongs to the removed device.
    */
   findSince(name: string): number {
     const held = this.find(name);
@@ -242,7 +257,8 @@ export class HeldDevices {
 
   /**
    * Handles the removal of a device. `atMs` is by the clock of the record's owner. Versions advance past it, so that a
-   * later connection does not look older even if the local clock is slow.
+   * later connection does not look older even if the local clock is slow. With `isLate`, a new device of the same name
+   * may have connected since the removal.
    */
   onRemoved(name: string, atMs: number | undefined, isLate = false): void {
     const removed = atMs === undefined ? Infinity : Math.floor(atMs) * 1000;
@@ -284,7 +300,10 @@ export class HeldDevices {
     this.#claimAndAnnounce(held);
   }
 
-  /** Sends the owner a claim for a device that this node does not hold. Returns the claim's version. */
+  /**
+   * Sends the owner a claim for a device that this node does not hold. With `mayReturn`, the claim waits briefly in
+   * case the device reconnects. Returns the claim's version.
+   */
   release(name: string, claimFields: Pick<Claim, 'state'> & Partial<Claim>, mayReturn = false): number {
     const { clock, self } = this.#context;
     const sinceMs = clock.wallMs();

@@ -1,3 +1,9 @@
+/**
+ * The RPC service between the nodes that run the device directory, and its client. A node has two functions there: it
+ * holds the devices that are connected to it, and it owns a share of the device records. Calls about one record go to
+ * its owner through placement. The calls here address a particular node or all nodes, for example to send a command to
+ * a device or to revoke its logins.
+ */
 import { call, defineService } from '../../../cluster/rpc/contract.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { findRandom } from '../../../base/random.js';
@@ -21,8 +27,8 @@ export interface EndedLogin {
   /** Time of the revocation, by the clock of the record's owner. */
   readonly atMs: number;
   /**
-   * If set, only logins with old secrets are revoked, and only when the overlap ends. `name` is then the key of the
-   * overlap.
+   * Set for a rotation, where the old secret stays valid for a period, the overlap. Only logins with old secrets are
+   * then revoked, and only when the overlap ends. `name` is then the key of the overlap.
    */
   readonly overlap?: DeviceOverlap | undefined;
 }
@@ -30,7 +36,7 @@ export interface EndedLogin {
 /** A removed device, with the time of the removal by the clock of the record's owner. */
 export type Removal = readonly [name: string, atMs: number];
 
-/** The route by which a device's last messages arrived, as recorded in its claim. */
+/** The topic, client and parent (`via`) through which a device's last messages arrived, as stored in its record. */
 export interface LastRoute {
   readonly topic: string;
   readonly clientId?: string | undefined;
@@ -152,7 +158,10 @@ export class Holders {
     return findMissingCapability(this.#node.rpc.instances(holderContract.name), byMethod('refreshWishes'));
   }
 
-  /** Checks whether a node retains a device that another client is trying to use. See `DeviceVisits`. */
+  /**
+   * Passes a message or subscription of a second client to the node that holds the device. Resolves with true if the
+   * device stays with its client there.
+   */
   visit(node: string, visit: Visit): Promise<boolean> {
     const options = { node, timeoutMs: responseTimeoutMs };
     if (this.#nodesWith('visit').includes(node)) return this.#client.visit(visit, options);
@@ -205,12 +214,15 @@ export class Holders {
     return this.#nodesWith('lastVersion');
   }
 
-  /** Fetches a node's `Versions.last`. */
+  /**
+   * Fetches the highest version that a node has issued or seen. Versions order the connections and state changes of
+   * devices.
+   */
   lastVersion(node: string): Promise<number> {
     return this.#client.lastVersion(undefined, { node, timeoutMs: 5 * responseTimeoutMs });
   }
 
-  /** Fetches the activity that a node has not yet sent to the record's owner. */
+  /** Fetches the latest values and log lines of a device that a node has not yet sent to the record's owner. */
   activity(node: string, name: string): Promise<Activity> {
     return this.#client.activity(name, { node, timeoutMs: responseTimeoutMs });
   }

@@ -1,3 +1,7 @@
+/**
+ * The device directory normally starts on first use. These functions start it on a node that has device records on disk
+ * and does not use them itself, in the two cases in which something else depends on those records.
+ */
 import type { SecretHolder } from '../../../host/data-keys.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { isIsolated } from '../../../host/isolated.js';

@@ -7,8 +7,9 @@ import type { DirectoryContext } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 
 /**
- * Converts the unversioned `online` and `offline` events of old nodes into claims. A subscription group ensures that
- * one newer node handles each event.
+ * Enters the devices of old nodes in the directory, by converting their unversioned `online` and `offline` events into
+ * claims, the updates that tell a device's record where it is connected. A subscription group ensures that one newer
+ * node handles each event.
  */
 export function followOldNodes({ bus, members, clock }: DirectoryContext, held: HeldDevices): BusSubscription {
   const onEvent = (event: BusEvent): void => {

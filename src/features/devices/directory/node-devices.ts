@@ -102,10 +102,11 @@ const recentMs = 60_000;
  * Implements `node.devices`: the devices of the whole cluster, as seen from one node. It also assembles the parts of
  * the directory on this node.
  *
- * Each device has one record, stored at its owner, which is the node to which placement has assigned its slot
- * (`DirectoryOwner`). A connected device also has a holder, the node with its connection (`GatewayHost`, reached
- * through `Holders`). Most methods validate their input and call the owner. Commands and `kick` read the record to find
- * the holder, and then call that node.
+ * Each device has one record, stored at its owner (`DirectoryOwner`). Records are divided into slots, and placement
+ * assigns each slot to a node. A connected device also has a holder, the node with its connection (`GatewayHost`,
+ * reached through `Holders`). The record's `claim` names that node, and has a `session` while the device is held. Most
+ * methods validate their input and call the owner. Commands and `kick` read the record to find the holder, and then
+ * call that node.
  *
  * Latest values reach the record with a delay, so reads merge the record with the values that are still pending at the
  * holder or in a backup. The desired state module is loaded lazily, through `desiredGate`.
@@ -322,6 +323,10 @@ export class NodeDevices implements Devices {
     return { properties, timesMs };
   }
 
+  /**
+   * Like `read`, but also returns the order of each value's report, and the values that a `null` has replaced. A stored
+   * value is the tuple `[name, timeMs, value, isPartial, order, replaced]`.
+   */
   async readOrdered(device: DeviceName): Promise<OrderedValues> {
     const values = (await this.#activity(toName(device))).values.filter(([, , value]) => value !== undefined);
     return {
@@ -487,8 +492,9 @@ export class NodeDevices implements Devices {
   }
 
   /**
-   * Reads the current activity of a device. The holder has the newest values, or a backup if the holder is gone. The
-   * record is read again afterwards, because both forget values once they are stored in it.
+   * Reads the current activity of a device, which is its latest values and its log. The holder has the newest values,
+   * or a backup if the holder is gone. The record is read again afterwards, because both forget values once they are
+   * stored in it.
    */
   async #activity(name: string): Promise<Activity> {
     const { holders, wire } = this.#deps;

@@ -12,8 +12,9 @@ export interface Weighed {
 const freeBytes = 4096;
 
 /**
- * Limits the heap used by the pending latest values of a node. They are held as objects, which can take many times the
- * size of their report.
+ * Limits the heap used by the latest values that wait in a node's outbox to be written to the records of their devices.
+ * They are held as objects, which can take many times the size of their report. The outbox drops a value for which
+ * there is no capacity.
  */
 export class OutboxCapacity {
   readonly #bytesMax: number;

@@ -40,7 +40,12 @@ const headsPerDevice = 100;
  */
 const typicalRecordBytes = 8192;
 
-/** The device records that this node owns. Reading and writing throw `unavailable` for the records of other nodes. */
+/**
+ * Reads and writes the device records that this node owns. Records are divided into slots, which placement assigns to
+ * nodes, and `role` is placement's replicated store for them. On top of that store, a write updates the record's
+ * revision and desired state, accounts its memory, and publishes state changes to watchers. Reading and writing throw
+ * `unavailable` for the records of other nodes.
+ */
 export class OwnedRecords {
   readonly role: PlacedRole;
   readonly wire: DirectoryWire;
@@ -65,16 +70,17 @@ export class OwnedRecords {
   }
 
   /**
-   * Returns the extra cost of reading a record, in devices of the CPU budget. It is 0 for a typical record, and for one
-   * that another node owns.
+   * Returns the extra cost of reading a record in the directory's CPU budget, where the work on one typical device
+   * costs 1. It is 0 for a typical record, and for one that another node owns.
    */
   weigh(name: string): number {
     return Math.max(0, this.#sizeOf(name) - typicalRecordBytes) / bytesPerDevice;
   }
 
   /**
-   * Checks whether a record may grow, and reports a refusal. `findGrowth` returns the growth in bytes, and is called
-   * only while memory is short.
+   * Checks whether a record may grow, and reports a refusal. `change` is `asked` for a caller's request, and
+   * `acknowledged` for data that a device has already delivered. `findGrowth` returns the growth in bytes, and is
+   * called only while memory is short.
    */
   findRefusal(name: string, change: 'asked' | 'acknowledged', findGrowth: () => number): UsageRefusal | undefined {
     const growth = this.#usage.hasHeavyRecords() ? findGrowth() : 0;
@@ -185,8 +191,8 @@ function hasDesiredStateChanged({ sync: one }: DeviceRecord, { sync: other }: De
 }
 
 /**
- * Checks whether watchers need an event. They also track a device's node, because if the record is lost with that node,
- * only they can report it.
+ * Checks whether watchers need an event. A record's `claim` has the device's state and node. Watchers also track the
+ * node, because if the record is lost with that node, only they can report it.
  */
 function isChanged({ claim: one, entry }: DeviceRecord, { claim: other, entry: next }: DeviceRecord): boolean {
   return entry !== next || one?.state !== other?.state || one?.node !== other?.node || one?.epoch !== other?.epoch;

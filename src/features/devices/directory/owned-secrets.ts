@@ -11,7 +11,11 @@ import { isSealedWith, markEntry, openEntry, sealEntry } from './sealed-secrets.
 /** Maximum number of records in one write. An entry has up to 16 KiB. */
 const recordsPerWrite = 50;
 
-/** Encrypts the secrets in this node's device records with its data key, and re-encrypts them after a key change. */
+/**
+ * Encrypts (seals) the secrets in the device records that this node owns, with its data key, the key that protects
+ * stored secrets. After a key change, `DataKeys` calls `isConverted` and `convert` with the id of the new key until all
+ * records are re-encrypted. Progress is tracked per slot, the unit in which records move between nodes.
+ */
 export class OwnedSecrets implements SecretHolder {
   readonly #context: DirectoryContext;
   readonly #keys: DataKeys;

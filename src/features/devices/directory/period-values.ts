@@ -7,7 +7,10 @@ type Total =
   | { readonly kind: 'object' | 'list'; readonly inner: PeriodValues }
   | { readonly kind: 'other'; readonly value: unknown };
 
-/** Aggregates the reports of one period: at each path the mean of the numbers, or else the last value. */
+/**
+ * Aggregates the reports of one period into one point, for `devices.history` with `every`. At each property path it
+ * takes the mean of the numbers, or else the last value.
+ */
 export class PeriodValues {
   readonly #totals = new Map<string, Total>();
 

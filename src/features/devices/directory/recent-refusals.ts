@@ -11,8 +11,8 @@ const knownMax = 5000;
 const unknownMax = 1000;
 
 /**
- * The last refusal of each device whose record this node owns. Held only in memory, so that made-up names cost no disk
- * space. The oldest are evicted.
+ * The last refused login or message of each device whose record this node owns, which `devices.get` and `devices.list`
+ * show as `refused`. Held only in memory, so that made-up names cost no disk space. The oldest are evicted.
  */
 export class RecentRefusals {
   readonly #clock: Pick<Clock, 'wallMs'>;
@@ -27,7 +27,10 @@ export class RecentRefusals {
     this.#clock = clock;
   }
 
-  /** Records the last refusal among new lines of a device's log. */
+  /**
+   * Records the last refusal among new lines of a device's log. A line is the tuple
+   * `[version, timeMs, node, kind, text]`.
+   */
   note(name: string, log: readonly LogLine[], hasRecord: boolean): void {
     const line = log.findLast((one) => one[3] === 'refused' || one[3] === 'unreadable');
     if (line === undefined) return;

@@ -43,8 +43,9 @@ export function tokenKey(secrets: Secrets, token: string, tenant: string | undef
 }
 
 /**
- * Secondary index of this node's records, by child key and token key. It is built on the first query, and costs nothing
- * before.
+ * Secondary index of the device records that this node owns, for devices that do not present their full name. It finds
+ * a child by its parent and id (`childKey`), and a device by its access token (`tokenKey`). It is built on the first
+ * query, by scanning each slot of records that the node owns, and costs nothing before.
  */
 export class RecordIndex {
   readonly #context: DirectoryContext;
@@ -52,6 +53,7 @@ export class RecordIndex {
   readonly #records: OwnedRecords;
   /** Device names by key. A name may be stale, so each is checked against its record. */
   readonly #names = new Map<string, readonly string[]>();
+  /** The scan of each slot that was started. `#walked` has the slots whose scan has finished. */
   readonly #walks = new Map<number, Promise<void>>();
   readonly #walked = new Set<number>();
   #changes = 0;

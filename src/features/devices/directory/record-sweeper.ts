@@ -41,8 +41,10 @@ export interface SweepHandlers {
 }
 
 /**
- * Periodically scans the owned records. It marks the devices of dead nodes as offline, finds queued commands, and
- * deletes unused records.
+ * Periodically scans the device records that this node owns, one slot (group of records) at a time. It marks the
+ * devices of dead nodes as offline, since such a node cannot report that itself. It also finds queued commands, and
+ * deletes unused records. A record's claim names the node that holds the device's connection, and `holder` in its
+ * header is a hash of that node, or 0 for none.
  */
 export class RecordSweeper {
   readonly #context: DirectoryContext;
@@ -50,11 +52,14 @@ export class RecordSweeper {
   readonly #handlers: SweepHandlers;
   readonly #rounds: Rounds;
   readonly #loadedAt = new Map<number, number>();
-  /** The `hashHolder` of each current member. */
+  /** The hash of each current member, as it appears in the headers of records. */
   #live: ReadonlySet<number> = new Set();
   /** When a member was last lost. */
   #lostAt = -Infinity;
-  /** No device is reported lost before this time. See `mergeGraceMs`. */
+  /**
+   * No device is reported lost before this time, so that membership can catch up after a partition. `-Infinity` if
+   * there is no pause.
+   */
   #pausedUntil = -Infinity;
 
   constructor(context: DirectoryContext, records: OwnedRecords, handlers: SweepHandlers) {

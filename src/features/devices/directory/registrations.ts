@@ -7,9 +7,11 @@ import { markEntry } from './sealed-secrets.js';
 /** This node's cached count of the registered devices of one tenant. */
 interface Tally {
   counted: Promise<number>;
+  /** When the count expires. `Infinity` while it is being counted, and `-Infinity` if the next use must count again. */
   untilMs: number;
   /** Devices that this node has registered since the count began, or is still registering. */
   added: number;
+  /** Number of registrations that are in flight. */
   running: number;
 }
 
@@ -27,8 +29,9 @@ interface RegistrationSources extends ListSources {
 }
 
 /**
- * Writes entries, and enforces each tenant's `registeredDevicesMax`. Registrations at other nodes are only seen with
- * the next count.
+ * Writes the directory entries of devices, and enforces each tenant's `registeredDevicesMax`. The entries are spread
+ * over all nodes, so this node uses a cached count plus its own registrations since then. Registrations at other nodes
+ * are only seen with the next count.
  */
 export class Registrations {
   readonly #sources: RegistrationSources;

@@ -5,14 +5,14 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 const pauseMsMax = 300_000;
 
 /**
- * Runs a check repeatedly: soon after a change or a failure, then with exponential backoff. Two checks never run
- * concurrently.
+ * Runs a background check of the device directory repeatedly, such as a comparison with another node. It runs soon
+ * after a change or a failure, and then with exponential backoff up to five minutes. Two checks never run concurrently.
  */
 export class Rounds {
   readonly #context: DirectoryContext;
   readonly #backoff: Backoff;
   readonly #check: () => Promise<void>;
-  /** Number of checks since the last change or failure. */
+  /** Number of checks since the last change or failure. It starts at `Infinity`, which gives the longest pause. */
   #quietRounds = Infinity;
   readonly #alarm: Alarm;
   #isRunning = false;
