@@ -1,3 +1,8 @@
+/**
+ * The stored form of the secrets in a device's directory entry. To seal a secret is to encrypt it with a data key,
+ * whose id is the parameter `key`, and to open it is to decrypt it. A sealed secret is stored under a marked name,
+ * which begins with `sealedMark`.
+ */
 import { type DataKeys, keyOfSealed } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
 import { isNoteName } from '../machine/secret-notes.js';
@@ -74,6 +79,7 @@ export function isSealedWith(key: string, entry: DeviceEntry | undefined): boole
   );
 }
 
+/** The context to which an encrypted secret is bound, so that it cannot be decrypted under another device or name. */
 function placeOf(device: string, name: string): string {
   return `secret ${JSON.stringify(name)} of device ${device}`;
 }

@@ -19,10 +19,17 @@ const visitedMax = 100_000;
 /** Maximum number of names that a list takes from one search through the slots. */
 const foundMax = 4096;
 
-/** Runs list, count and watch queries over the devices of one slot that this node owns, or of all its slots. */
+/**
+ * This node's share of `devices.list`, `count` and `watch`. Device records are divided into slots, and each query runs
+ * over one slot that this node owns, or over all of them. The calling node merges the responses.
+ *
+ * A `RecordSieve` rules out most records without decoding them. The work is charged to a CPU budget (`#throttle`), in
+ * units of one typical device, so that a large query does not block the event loop.
+ */
 export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #throttle: TurnBudget;
+  /** Shows whether this node has read the desired values yet, which a filter by `wanted` needs. */
   readonly #desiredGate: DesiredStateLoader;
   readonly #refusals: RecentRefusals;
   /** Running total of scanned names, used to enforce `visitedMax`. */
@@ -44,6 +51,10 @@ export class SlotQueries {
     return [...role.owned()].every((slot) => reviewer?.isCurrent(slot) === true);
   }
 
+  /**
+   * Returns the devices that the records assign to the node with the hash `holder`, each with the hash of its version.
+   * Returns `undefined` if these hashes add up to `digest`, which means that the node agrees.
+   */
   async compare(slot: number, { holder, digest }: OwnerCalls['compare'][0]): Promise<OwnerCalls['compare'][1]> {
     const held: [string, number][] = [];
     await this.#records.walk(slot, (name, head) => {
@@ -129,6 +140,10 @@ export class SlotQueries {
     return { slots, counts };
   }
 
+  /**
+   * Returns a page of device states for a watcher, or only the digest if the slot has not changed since the watcher
+   * read it.
+   */
   async states(
     slot: number,
     { filter, after, digest: known }: OwnerCalls['states'][0],

@@ -34,7 +34,10 @@ import type { ValueBackups } from './backups/value-backups.js';
 
 /** The updates of one device that the owner of its record has not confirmed yet. */
 interface Unsent extends Weighed {
-  /** See `DirectoryUpdate.since`. */
+  /**
+   * A time in microseconds that identifies which device of this name the updates belong to. A later removal invalidates
+   * them.
+   */
   readonly since: number;
   /** The newest session that was claimed, or 0. */
   session: number;
@@ -44,6 +47,10 @@ interface Unsent extends Weighed {
    * is saved on stop.
    */
   earlier: Claim | undefined;
+  /**
+   * The latest values by property. Each is the tuple `[name, timeMs, value, isPartial, order, replaced]`, whose last
+   * three items are optional.
+   */
   values: Map<string, LastValue> | undefined;
   /** Reports that may still be refused. Readers and backups see their values, but the record does not get them yet. */
   pending: Set<ValidatedReport> | undefined;
@@ -68,21 +75,26 @@ const stopMsMax = 3000;
 /** Callbacks from the outbox to the devices that this node holds. */
 export interface OutboxHandlers {
   evict(eviction: Eviction): void;
-  /** See `Eviction.stays`. */
+  /**
+   * Called when the record has values from a higher connection number than the device's current one, which must then be
+   * raised.
+   */
   onOvertaken(eviction: Eviction): void;
-  /** See `DirectoryUpdate.since`. */
+  /** Returns the `since` for a new entry of the device. */
   findSince(name: string): number;
   reportDrop(name: string, why: string): void;
 }
 
 /**
- * Buffers the claims, latest values and log lines of this node's devices, and sends them to the owners of their
- * records. Updates are coalesced into one entry per device, and retried until the owner confirms them.
+ * Buffers the changes of the devices that are connected to this node, and sends them to the nodes that own their
+ * directory records. The changes are latest values, log lines and claims. A claim states where a device is and in which
+ * state, and its session identifies the connection. Updates are coalesced into one entry per device, batched by slot (a
+ * group of records with one owner), and retried until the owner confirms them.
  *
  * When an entry is sent depends on what has changed:
  * - A claim is sent immediately, unless the device may reconnect. Then it waits in `#leaving`.
  * - Values and log lines wait in `#active` for at least `activityMs`, so that many reports share one write.
- * - Values that a backup holds wait longer, in `#deferred`.
+ * - Values that a backup on another node holds wait longer, in `#deferred`.
  *
  * Invariants:
  * - Each slot has at most one call in flight, so its updates stay in order.
@@ -174,7 +186,10 @@ export class UpdateOutbox {
     if (this.#capacity.isUrgent(unsent)) this.#send(name);
   }
 
-  /** See `AttachedDevice.offer`. */
+  /**
+   * Like `addReport`, for a report that may still be refused. Readers see its values meanwhile. The returned function
+   * MUST be called with the outcome.
+   */
   offer(name: string, report: ValidatedReport): (isAccepted: boolean) => void {
     const unsent = this.#open(name, unsentMax);
     if (unsent !== undefined) (unsent.pending ??= new Set()).add(report);
@@ -205,8 +220,11 @@ export class UpdateOutbox {
   }
 
   /**
-   * Replicates the values of a device to a backup (see `ValueBackups.cover`), so that the write to its record can be
-   * deferred. Only for a device that this node holds, because readers query other nodes only for a while after a move.
+   * Replicates the values of a device to a backup, so that the write to its record can be deferred. Resolves with true
+   * once they would survive the loss of this node, and returns `undefined` without replication. With `lingers`, they
+   * may wait for a larger batch.
+   *
+   * Only for a device that is online at this node, because readers query other nodes only for a while after a move.
    */
   backUp(name: string, slot: number, lingers?: boolean): Promise<boolean> | undefined {
     const { backups } = this;
@@ -232,9 +250,9 @@ export class UpdateOutbox {
   }
 
   /**
-   * Discards the updates of a removed device, so that they neither recreate its record nor reach readers. If the
-   * removal arrives late, the values may belong to a new device with the same name. For a timely removal no times are
-   * compared, because the local clock may be fast.
+   * Discards the updates of a device that was removed at `removed`, in microseconds, so that they neither recreate its
+   * record nor reach readers. If the removal arrives late (`isLate`), the values may belong to a new device with the
+   * same name. For a timely removal no times are compared, because the local clock may be fast.
    */
   onRemoved(name: string, removed: number, isLate: boolean): void {
     this.backups?.held.forget(name, removed);

@@ -12,11 +12,13 @@ export function encodeUpdates(wire: DirectoryWire, updates: readonly DirectoryUp
   return { names: updates.map(({ name }) => name), bytes: wire.encode(updates) };
 }
 
+/** Stands for an update that is still encoded, and decodes it. */
 type FindUpdate = (name: string) => DirectoryUpdate | undefined;
 
 /**
- * The updates that a backup holds for one epoch of a node, by device name. Nearly all are replaced without being read,
- * so they are decoded lazily.
+ * The latest values of devices that this node holds as the backup of another node, until they are written to the
+ * devices' records. One instance has the updates from one run (epoch) of that node, by device name. Nearly all are
+ * replaced without being read, so they are decoded lazily.
  */
 export class HeldUpdates {
   readonly #wire: DirectoryWire;

@@ -38,6 +38,7 @@ interface Waiting {
 interface Held {
   readonly epoch: number;
   readonly updates: HeldUpdates;
+  /** For each device, the sender's round in which its update arrived. */
   readonly rounds: Map<string, number>;
 }
 
@@ -51,12 +52,14 @@ const stopMsMax = 3000;
 const ownWriteMsMax = 50;
 
 /**
- * The receiving side of `ValueBackups`: the latest values that this node holds as a backup, or has recovered from
- * before its start. It serves them to readers, and writes them to their records if their node is gone.
+ * The receiving side of `ValueBackups`. A report is acknowledged before its values are written to the device's
+ * directory record, so its node first sends them to a backup. This class has the latest values that this node holds as
+ * such a backup, or has recovered from before its start. It serves them to readers, and writes them to their records if
+ * their node is gone.
  *
- * The updates of a node are in `#held` while that node is a member with the same epoch. After that they are orphans,
- * and are retried until their records have them. Every change also goes to the `ValueLog`, whose contents become
- * orphans after a crash. On stop, what is left goes to `SavedValues`.
+ * The updates of a node are in `#held` while that node is a member and has not restarted, which would change its epoch.
+ * After that they are orphans, and are retried until their records have them. Every change also goes to the `ValueLog`
+ * on disk, whose contents become orphans after a crash. On stop, what is left goes to `SavedValues`.
  */
 export class HeldValues {
   readonly wire: DirectoryWire;
@@ -111,6 +114,10 @@ export class HeldValues {
     else await endsInTime(this.#context.clock, ownWriteMsMax, logged);
   }
 
+  /**
+   * Merges the values that this node has for a device. `marks` are fields of its record, by which the values of a
+   * removed device of the same name are excluded.
+   */
   activityOf(name: string, marks: DeviceMarks): Activity {
     const wallMs = this.#context.clock.wallMs();
     return this.#all

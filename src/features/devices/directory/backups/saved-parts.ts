@@ -1,3 +1,9 @@
+/**
+ * Bounds what a node keeps on disk for one device. A node that stops saves the latest values that it could not write to
+ * the device's record, and several stops in a row can each leave such a part. A part's `since` is a time such that a
+ * later removal of the device invalidates it. Its `claim` lets it create the record if there is none. A value is a
+ * tuple that begins with the name of its property.
+ */
 import { sameBytes } from '../../../../base/bytes.js';
 import { joinValues, type LastValue, noActivity } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';

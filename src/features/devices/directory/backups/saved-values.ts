@@ -9,13 +9,17 @@ import { findNeededParts, type SavedPart } from './saved-parts.js';
 /** Format version, which is the first byte of a row. See docs/reference/formats.md. */
 const format = 1;
 
+/**
+ * The saved values of one device: those of the last stop, and in `earlier` what is still needed from previous stops.
+ */
 interface Row extends SavedPart {
   readonly earlier?: readonly SavedPart[];
 }
 
 /**
- * The latest values that this node could not write to their records before it stopped. They are saved in its data
- * directory until its next start.
+ * The latest values of devices that this node could not write to their directory records before it stopped. They are
+ * saved in its data directory, one row for each device, and `HeldValues` writes them to the records after the next
+ * start.
  */
 export class SavedValues {
   readonly #context: DirectoryContext;

@@ -9,8 +9,10 @@ export type DeviceMarks = Pick<DeviceRecord, 'removed' | 'entryRevision'>;
 export const unknownOriginMessage = `saved values are more than ${forgetS / 86_400} days old, and may be from a removed device of this name`;
 
 /**
- * Determines whether an update comes from the current device, or from a removed one with the same name. A removal is
- * forgotten after some days, so an older update is accepted only if the device's entry has not changed since.
+ * Determines whether latest values from a backup or a data directory come from the current device (`present`), or from
+ * a removed one with the same name. The update's `since` is compared with the record's time of removal, both in
+ * microseconds. A removal is forgotten after some days, so an update that was saved longer ago is `unknown` unless the
+ * device's entry has stayed unchanged since.
  */
 export function judgeOrigin(
   { since, savedMs }: DirectoryUpdate,

@@ -46,6 +46,7 @@ const retryMs = 100;
 /** A node that failed to respond is avoided for this long, unless there is no other. */
 const avoidMs = 10_000;
 
+/** The content of one call: new updates (`news`), and the devices that the backup can drop (`stored`). */
 type Changes = Pick<BackupUpdates<readonly DirectoryUpdate[]>, 'news' | 'stored'> & {
   /** Cached encoding of `news`, set by the first call that needs it. */
   encoded?: EncodedUpdates;
@@ -58,7 +59,7 @@ interface Batches {
   readonly get: (at: number) => Changes;
 }
 
-/** A node to which a round sends the values. */
+/** A node to which a round sends the values. With `skipsSync`, it responds without waiting for its disk. */
 interface Backup {
   readonly node: string;
   readonly skipsSync: boolean;
@@ -70,14 +71,15 @@ interface Request extends Backup {
 }
 
 /**
- * Replicates the newest values of this node's devices to backup nodes until their records have them, so that a report
- * can be acknowledged before its record is written. A backup writes the values to the records if this node is lost. Two
- * nodes have them in a log, because a crash can corrupt the files of one. An acknowledged report thus costs a share of
- * one message and of one disk sync. See docs/decisions/0124-latest-values-in-a-log.md.
+ * Lets a report be acknowledged before its values are written to the device's directory record. It replicates the
+ * newest values of this node's devices to backup nodes until the records have them, and a backup writes them to the
+ * records if this node is lost. Two nodes have them in a log, because a crash can corrupt the files of one. An
+ * acknowledged report thus costs a share of one message and of one disk sync. See
+ * docs/decisions/0124-latest-values-in-a-log.md.
  *
- * The outbox calls `cover` for each report. Changes are sent in rounds: a round is scheduled (`#next`), becomes due
- * with the node's next batch of reports (`#isDue`), and is then sent (`#isSending`). If a backup fails, the round tries
- * other nodes.
+ * The outbox, which buffers the writes to the records, calls `cover` for each report. Changes are sent in rounds: a
+ * round is scheduled (`#next`), becomes due with the node's next batch of reports (`#isDue`), and is then sent
+ * (`#isSending`). If a backup fails, the round tries other nodes.
  *
  * Invariants:
  * - Only one round runs at a time.
@@ -118,7 +120,7 @@ export class ValueBackups {
   #changed = new Set<string>();
   /** The result of the next round, if one is scheduled. */
   #next: Pending<boolean> | undefined;
-  /** True if everything that waits for the next round may linger. */
+  /** True if nothing that waits for the next round is urgent, so that the round may wait for a larger batch. */
   #lingers = false;
   /** True if the next round is due. */
   #isDue = false;
@@ -149,7 +151,7 @@ export class ValueBackups {
 
   /**
    * Replicates the current values of a device. Resolves with true once they would survive the loss of this node and a
-   * power cut, and with false if no backup has responded.
+   * power cut, and with false if no backup has responded. With `lingers`, they may wait for a larger batch.
    */
   cover(name: string, lingers = false): Promise<boolean> {
     this.#changed.add(name);
@@ -308,6 +310,7 @@ export class ValueBackups {
     return `${node} ${this.#context.members.get(node)}`;
   }
 
+  /** Sends one batch to a node. With `endsEarlier`, the node drops everything that it holds from earlier rounds. */
   #call({ node, skipsSync, timeoutMs }: Request, updates: Changes, endsEarlier: boolean): Promise<void> {
     const { self, clock } = this.#context;
     const { news, stored } = updates;

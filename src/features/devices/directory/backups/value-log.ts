@@ -24,9 +24,10 @@ const compactMs = 60_000;
 const readBytes = 0x4_0000;
 
 /**
- * Write-ahead log of the updates that a backup holds in memory. It is read only at startup. Once a minute, the updates
- * still in memory are rewritten to a new file and the older files are deleted. So neither a record that cannot be
- * stored nor a removed device keeps old files alive.
+ * Write-ahead log of the latest values that this node holds in memory as a backup, until they are written to the
+ * directory records of their devices. It lets them survive a crash, and is read only at startup. Once a minute, the
+ * updates still in memory are rewritten to a new file and the older files are deleted. So neither a device record that
+ * cannot be written nor a removed device keeps old files alive.
  */
 export class ValueLog {
   /** Lists all updates that must stay in the log. */
@@ -37,6 +38,7 @@ export class ValueLog {
   readonly #log: Log;
   readonly #alarm: Alarm;
   readonly #found = new Map<number, HeldUpdates>();
+  /** The id by which the log refers to each set of updates. */
   readonly #sources = new WeakMap<HeldUpdates, number>();
   #lastSource = 0;
   #isCompacting = false;

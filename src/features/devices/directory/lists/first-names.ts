@@ -1,6 +1,9 @@
 import type { SortedPage } from '../../../../base/collections/sorted-pages.js';
 
-/** Selects the `count` smallest of the names that are added in any order. It holds at most twice as many. */
+/**
+ * Selects the `count` smallest of the names that are added in any order, to fill one page of a device list without
+ * sorting all names. It holds at most twice as many.
+ */
 export class FirstNames {
   /** Exclusive lower bound of the names. */
   readonly after: string;

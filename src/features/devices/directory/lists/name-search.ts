@@ -13,7 +13,11 @@ const sortedPerDevice = 64;
 /** Looking up a record by name costs as much as scanning this many records. */
 const lookUpCost = 4;
 
-/** Finds the smallest device names of this node that pass a prefilter, in one pass over the slots. */
+/**
+ * Finds the candidates for one page of `devices.list`: the smallest names among this node's device records that pass a
+ * prefilter, the sieve. Records are divided into slots, and the search makes one pass over the slots that the node
+ * owns. It uses the sorted names of a slot if they are cached, and otherwise scans the slot.
+ */
 export class NameSearch {
   readonly #records: OwnedRecords;
   readonly #throttle: TurnBudget;
@@ -101,6 +105,10 @@ export class NameSearch {
     this.#sieve.addWork(1 / sortedPerDevice);
   }
 
+  /**
+   * True if the query filters by desired state and the slot's records have it up to date, so that the sieve may rely on
+   * them.
+   */
   #isCurrent(slot: number): boolean {
     return this.#sieve.query.wanted !== undefined && this.#records.reviewer?.isCurrent(slot) === true;
   }

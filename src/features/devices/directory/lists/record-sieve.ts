@@ -36,8 +36,12 @@ interface Pattern {
 }
 
 /**
- * Prefilter that rules out most devices that a query does not select, by searching their encoded records. It has false
- * positives, but no false negatives. It also accumulates the CPU cost of the scan, and the caller must yield when
+ * Prefilter for the queries that list and count devices. It rules out most devices by searching their encoded records
+ * for strings that a match must contain, such as `north` for the label `site=north`, which is far cheaper than decoding
+ * them. It has false positives, but no false negatives. A query's scope is the selectors of the devices that the caller
+ * may see.
+ *
+ * It also accumulates the CPU cost of the scan, in units of the work on one typical device. The caller must yield when
  * `shouldYield` is true.
  */
 export class RecordSieve {

@@ -1,8 +1,8 @@
 import type { PlacedRole } from '../../../../state/placement/api.js';
 
 /**
- * Caches the sorted names of owned slots, so that the cost of a page does not depend on the number of devices. A slot
- * is sorted only when a list query needs it.
+ * Caches the sorted device names of each slot (group of device records) that this node owns, so that the cost of a page
+ * of `devices.list` does not depend on the number of devices. A slot is sorted only when a list query needs it.
  */
 export class SortedNames {
   readonly #role: PlacedRole;
