@@ -6,7 +6,10 @@ import { readSenml, type SenmlReport } from './senml.js';
 
 type Decode = (message: TransportMessage) => Decoded;
 
-/** Converts CBOR and SenML messages for a protocol that decodes JSON. */
+/**
+ * Lets a device protocol that decodes JSON also read CBOR and SenML messages, by converting the payload before it calls
+ * `decode`. A SenML pack is a list of named measurements, and becomes one report for each time in it.
+ */
 export function decodeFormats(decode: Decode, message: TransportMessage, nowMs: number): Decoded {
   const { format, payload } = message;
   const read = format === 'senml+json' ? { value: findJsonBody(payload) } : readCbor(payload);

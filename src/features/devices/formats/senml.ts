@@ -1,3 +1,9 @@
+/**
+ * Reads SenML (RFC 8428), a standard format in which sensors send a pack, which is a list of measurements. A record has
+ * a name `n`, a time `t` in seconds, a sum `s`, and a value: `v` for a number, `vs` for a string, `vb` for a boolean or
+ * `vd` for data. The base fields `bn`, `bt`, `bv` and `bs` are added to the name, time, value and sum of that record
+ * and the following ones.
+ */
 import { isRecord } from '../../../config/field-errors.js';
 
 /** The values of a pack that were measured at the same time. */

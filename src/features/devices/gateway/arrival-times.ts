@@ -14,9 +14,9 @@ const burstTooLongMessage =
   'a report or event in the history, if the next one replaces it: the device sends more than one in a millisecond for too long, so let it send its own times';
 
 /**
- * Assigns timestamps to messages that have none. In a history, a reading replaces an earlier one with the same time, so
- * the messages of a burst are spaced one millisecond apart. Devices are tracked by name, because not all of them have a
- * session at this node.
+ * Assigns timestamps to the reports and events of devices that send none. In the device history, a value replaces an
+ * earlier one with the same time, so the messages of a burst are spaced one millisecond apart. Devices are tracked by
+ * name, because not all of them have a session at this node.
  */
 export class ArrivalTimes {
   readonly #deps: ArrivalDeps;

@@ -10,7 +10,11 @@ export interface ClientChargesDeps {
   readonly countsClients: boolean;
 }
 
-/** Charges the connections, devices and messages of a gateway's clients to the quotas of their logins. */
+/**
+ * Charges the connections, devices and messages of a gateway's clients to the quotas of their logins, so that one login
+ * cannot use up a node. A `Payer` is the login with its quotas, and a `Holding` is what one client currently uses of
+ * them.
+ */
 export class ClientCharges {
   readonly #deps: ClientChargesDeps;
   readonly #holdings = new WeakMap<DeviceClient, Holding>();

@@ -10,7 +10,11 @@ import { orderKeyOf } from './online-devices.js';
  */
 export type TakeoverClaim = 'takes' | 'moves' | 'shares';
 
-/** Decides whether the messages of one client take their devices over. */
+/**
+ * Decides whether the messages of one client take their devices over. Several clients may send messages for the same
+ * device, but only one has its session and gets its commands. To take a device over is to become that client. A script
+ * that merely reports for a connected device must not do so.
+ */
 export class ClientClaims {
   readonly #client: DeviceClient;
   /** The devices to whose commands the client has subscribed, although it may only be an observer. */
@@ -49,7 +53,10 @@ export class ClientClaims {
     return this.#client.onlineForMs === undefined || hasOtherTopics === true ? 'takes' : 'moves';
   }
 
-  /** Creates the request for the node that holds a device. Without `message`, it describes a subscription. */
+  /**
+   * Creates the request that lets the node with the device's session decide whether the device stays there. Without
+   * `message`, it describes a subscription.
+   */
   toVisit(device: DeviceRef, message?: DeviceMessage): Visit {
     const { clientId, onlineForMs } = this.#client;
     const reply = message?.kind === 'reply' ? message : undefined;

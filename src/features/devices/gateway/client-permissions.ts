@@ -6,8 +6,10 @@ import { findName, nameToRef } from '../directory/device-name.js';
 import { orderKeyOf } from './online-devices.js';
 
 /**
- * Maintains the principal of a gateway's client from connect and login until disconnect, and watches for its
- * revocation.
+ * Keeps the principal of one client of a gateway, which is its identity and the devices for which it may send messages.
+ * The principal comes from the connection's user, and changes if the client logs in through its protocol. The class
+ * also closes the connection when that login is revoked, because the device was removed, disabled or given a new
+ * secret.
  */
 export class ClientPermissions {
   readonly #client: DeviceClient;
@@ -61,7 +63,8 @@ export class ClientPermissions {
 
   #revoke(name: string): void {
     this.#onRevoked();
-    // A pooled client stays open, and checks its credentials again with the next request.
+    // A pooled client, which stands for unrelated devices, stays open, and checks its credentials again with the next
+    // request.
     if (this.#client.isPooled === true) this.#principal = this.#follow(name, this.#revocations.count);
   }
 }

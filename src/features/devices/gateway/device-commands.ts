@@ -34,18 +34,26 @@ export interface CommandRequest {
   readonly input: unknown;
   /** The parent that carries the device. */
   readonly via?: DeviceRef | undefined;
-  /** See `DeviceCommand.knownTopic`. */
+  /**
+   * The topic of an earlier message of the device, from which a protocol can derive the command's topic. Set if this
+   * client may not have carried any of its messages.
+   */
   readonly knownTopic?: string | undefined;
   /** With `sent`, the command completes when the transport has delivered it. @defaultValue 'replied' */
   readonly wait?: 'sent' | 'replied' | undefined;
-  /** See `ProductPolicy.replyParts`. */
+  /**
+   * With `false`, the first reply ends the command even if it has `more`, which otherwise announces further parts.
+   * `undefined` if the product does not say.
+   */
   readonly replyParts?: boolean | undefined;
   /** Cancelled when the caller has gone or its deadline has passed. */
   readonly cancel: CancelToken;
 }
 
 /**
- * Sends the commands of one gateway to its devices, and matches their replies.
+ * Sends the commands of one gateway to its devices, and matches their replies. The gateway's protocol encodes each
+ * command, and it goes out through the device's session, which ties the device to the client connection that carries
+ * it.
  *
  * A command is pending from `run` until it gets its final reply, times out, is cancelled, or its session ends. A
  * command that needs no reply completes when it is sent.
@@ -53,7 +61,7 @@ export interface CommandRequest {
  * Invariants:
  * - A reply must have the id of its command, and come from the session that received the command.
  * - Generated ids have a random prefix, so that a reply to a command from before a restart matches nothing.
- * - Commands whose replies have no id are sent to a device one at a time, in order.
+ * - Commands whose replies have no id (`reply: 'next'`) are sent to a device one at a time, in order.
  * - A failed command is withdrawn from the transport if possible, so that it does not reach the device later.
  */
 export class DeviceCommands {

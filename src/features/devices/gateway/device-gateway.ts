@@ -56,7 +56,10 @@ interface Sender {
 
 export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'acknowledgements'> {
   readonly bus: BusApi;
-  /** Present with replication. An acknowledgement then means that all sinks have the message. */
+  /**
+   * Present with replication. An acknowledgement then means that all streams, rules and bridges that select the message
+   * have it.
+   */
   readonly durablePublisher?: DurablePublisher | undefined;
   readonly component: NetworkComponent;
   readonly protocol: DeviceProtocol;
@@ -65,6 +68,7 @@ export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'ack
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** The device directory on this node, which admits devices, tracks their state and keeps their logs. */
   readonly host: GatewayHost;
   /** Product models for validation. If undefined, no value is checked. */
   readonly products?: Products;
@@ -85,12 +89,13 @@ export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'ack
 }
 
 /**
- * Connects a network component and a device protocol to the bus: messages of devices become events, and requests on the
- * bus become commands to devices.
+ * Connects a network component, which runs one transport such as MQTT or TCP, and a device protocol, which decodes its
+ * packets, to the bus. Messages of devices become events, and requests on the bus become commands to devices.
  *
- * The component accepts clients, and each client gets a `DeviceInbox` that decodes and publishes its messages.
- * `OnlineDevices` tracks the sessions, and `DeviceCommands` the pending commands. This class wires them together,
- * handles subscriptions, and logs refusals. It can be started only once.
+ * The component accepts clients, and each client gets a `DeviceInbox` that decodes and publishes its messages. A client
+ * can carry many devices, and a session ties one device to the client that gets its commands. `OnlineDevices` tracks
+ * the sessions, and `DeviceCommands` the pending commands. This class wires them together, handles subscriptions, and
+ * logs refusals. It can be started only once.
  *
  * A device is online from its first message, or from its subscription to its commands. A client that may act for a
  * device and subscribes to its commands takes it over from the previous client. A client that only sends messages for
@@ -101,6 +106,10 @@ export class DeviceGateway implements Startable {
   readonly #deps: GatewayDeps;
   readonly #protocol: GuardedProtocol;
   readonly #commands: DeviceCommands;
+  /**
+   * The clients that take the commands of many devices, such as another broker. A command for a device that has no
+   * session here can borrow one of them.
+   */
   readonly #servers: DeviceServers;
   readonly #inboxes: InboxDeps;
   readonly #devices: OnlineDevices;
@@ -327,8 +336,9 @@ export class DeviceGateway implements Startable {
   }
 
   /**
-   * Sends the host's online state to a new subscriber. No state is stored, because a client that has reached this
-   * gateway has reached the host. Sending is deferred, because the filter takes effect only after this call.
+   * Announces to a new subscriber that the application behind this gateway is online, for protocols whose devices wait
+   * for that (`hostState`). No state is stored, because a client that has reached this gateway has reached that
+   * application. Sending is deferred, because the filter takes effect only after this call.
    */
   #sendHostState(client: DeviceClient, filter: string): void {
     const {

@@ -21,6 +21,9 @@ const bytesMax = 16_384;
 const failureBytes = 128;
 const cancelled = failure('cancelled', 'the command was cancelled before it was sent');
 
+/**
+ * The state of the loop that works through one device's queue. `pauses` counts the unsent attempts, for the backoff.
+ */
 interface Delivery {
   isRunning: boolean;
   /** True if the record has changed while a step was running. */
@@ -30,13 +33,14 @@ interface Delivery {
 }
 
 /**
- * Delivers queued commands to devices. It runs at the owner of the device's record, and sends the oldest command first,
- * one at a time, and each at most once.
+ * Queues commands for offline devices, and delivers them when the device returns. It runs on the node that owns the
+ * device's directory record, and sends the oldest command first, one at a time, and each at most once.
  *
- * The queue is part of the record. A command is marked `isSending` there before each attempt, and the mark is cleared
- * if it definitely was not sent. An owner that finds the mark set cannot know whether the device received the command,
- * and fails it with `unknown-answer`. A command also ends when it expires, is cancelled, or is replaced by a newer one
- * with the same name.
+ * The queue is the record's list `kept`, and outcomes go to its list `ended`. The record's `claim` shows whether the
+ * device is online, and where. A command is marked `isSending` before each attempt, and the mark is cleared if it
+ * definitely was not sent. An owner that finds the mark set cannot know whether the device received the command, and
+ * fails it with `unknown-answer`. A command also ends when it expires, is cancelled, or is replaced by a newer one with
+ * the same name.
  */
 export class CommandQueue {
   readonly #context: DirectoryContext;
@@ -147,6 +151,10 @@ export class CommandQueue {
     return this.#records.write([{ name, before, after: { ...before, kept: queued } }]);
   }
 
+  /**
+   * Removes a command from the queue, and stores and publishes its outcome. Resolves with 0, the delay until the next
+   * step.
+   */
   async #end(name: string, ending: QueuedCommand, outcome: DeviceCommandOutcome): Promise<0> {
     const { id, name: command, input } = this.#unpack(ending);
     const before = this.#records.read(name);

@@ -1,7 +1,8 @@
 /**
- * The inputs and replies of queued commands can amount to 700,000 objects in one record, and most readers need none of
- * them. So they are cut out of the MessagePack of a large record before it is decoded, and spliced back in after it is
- * encoded. The stored bytes stay the same.
+ * Keeps large device records cheap to read. A record has the device's queued commands (`kept`) and their outcomes
+ * (`ended`). Their inputs and replies can amount to 700,000 objects, and most readers need none of them. So they are
+ * cut out of the MessagePack of a large record before it is decoded, and spliced back in after it is encoded. The
+ * stored bytes stay the same.
  */
 import { ByteWriter } from '../../../../base/bytes.js';
 import { MsgpackCursor } from '../../../../io/codec/msgpack-cursor.js';

@@ -3,7 +3,10 @@ import type { DirectoryUpdate } from '../directory-calls.js';
 /** The updates of one write. */
 export interface UpdatePart {
   readonly updates: DirectoryUpdate[];
-  /** Total cost of reading the part's records. See `OwnedRecords.weigh`. */
+  /**
+   * Total CPU cost of reading the part's records. A record of typical size costs 0, and a larger one 1 for every 2 kB
+   * beyond that size.
+   */
   weight: number;
 }
 
@@ -11,8 +14,9 @@ export interface UpdatePart {
 const partWeightMax = 128;
 
 /**
- * Splits updates so that each write reads only a few large records. Records of typical size stay together, and so do
- * all updates of one device.
+ * Splits a batch of device updates so that each write decodes only a few large records, which queued commands can
+ * cause, and does not block the event loop. `weigh` returns the cost of a device's record. Records of typical size stay
+ * together, and so do all updates of one device.
  */
 export function splitUpdates(
   updates: readonly DirectoryUpdate[],

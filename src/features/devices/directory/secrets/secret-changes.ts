@@ -19,12 +19,16 @@ export interface SecretChangesDeps {
   readonly register: (name: string) => Promise<boolean>;
 }
 
-/** Whether a device can get its first secret. */
+/**
+ * Whether a device can get its first secret. It can if it is `unknown`, which means that it needs an entry first, or
+ * `registered`. Otherwise `why` has the reason.
+ */
 export type Eligibility = 'unknown' | 'registered' | { readonly why: string };
 
 /**
- * Issues and rotates the secrets of devices. The owner of the record decides on each change, and the methods reject if
- * it is unreachable.
+ * Issues and rotates the secrets of devices. Provisioning issues a device its first secret. A rotation replaces a
+ * secret, and the old one stays valid for a period, the overlap. The node that owns the device's record decides on each
+ * change, and the methods reject if it is unreachable.
  */
 export class SecretChanges {
   readonly #deps: SecretChangesDeps;
@@ -46,8 +50,8 @@ export class SecretChanges {
   }
 
   /**
-   * Issues a new secret, replacing an unused one. Rejects with `unauthorized` if the device has already used one, and
-   * with `overloaded` if its tenant is full.
+   * Issues a new secret called `name`, replacing an unused one. With `isUnknown`, the device is registered first.
+   * Rejects with `unauthorized` if the device has already used a secret, and with `overloaded` if its tenant is full.
    */
   async issue(device: string, name: string, isUnknown: boolean): Promise<string> {
     const { context, register, held } = this.#deps;
