@@ -13,8 +13,9 @@ const recordsPerWrite = 50;
 
 /**
  * Encrypts (seals) the secrets in the device records that this node owns, with its data key, the key that protects
- * stored secrets. After a key change, `DataKeys` calls `isConverted` and `convert` with the id of the new key until all
- * records are re-encrypted. Progress is tracked per slot, the unit in which records move between nodes.
+ * stored secrets. After a key change, the node's secret converter calls `isConverted` and `convert` with the id of the
+ * new key until all records are re-encrypted. Progress is tracked per slot, the unit in which records move between
+ * nodes.
  */
 export class OwnedSecrets implements SecretHolder {
   readonly #context: DirectoryContext;
