@@ -1,3 +1,12 @@
+/**
+ * The receive path of the gateway, which turns the messages of devices into events on the bus.
+ *
+ * A client is one sender on a transport, usually a connection. A pooled client stands for unrelated devices, such as
+ * all HTTP requests with the same credentials. A session binds a device to the one client that gets its commands, and
+ * that client is said to hold the device. A child is a device whose messages are carried by a parent device (`via`).
+ * The directory is the cluster's store of known devices. An item is one thing that the protocol has decoded from a
+ * message, such as a report, a login, a response to send (`send`) or a continuation of the decoding (`more`).
+ */
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import { cloneData, findDataError } from '../../../base/data.js';
 import { errorText } from '../../../base/errors.js';
@@ -54,7 +63,7 @@ export class DeviceInbox {
   #identity: DeviceRef | undefined;
   /** True if the login had a secret. The directory must then confirm the parent of each child. */
   #isProven = false;
-  /** See `LoginPass.showsSecret`. */
+  /** Checks whether a string reveals the secret with which the client logged in. Such values are not published. */
   #showsSecret: ((text: string) => boolean) | undefined;
   readonly #waiting = new WaitingMessages();
   /**
@@ -111,9 +120,10 @@ export class DeviceInbox {
   }
 
   /**
-   * Handles a subscription to the commands of a device. If a directory lookup is needed, the client gets the commands
-   * after it completes. With `mayOnlyWatch`, the client immediately gets only a device that no client holds, and any
-   * other with its first message for it.
+   * Handles a subscription to the commands of a device, which moves the device's session to this client. If a directory
+   * lookup is needed, the client gets the commands after it completes. `mayOnlyWatch` means that the subscriber may be
+   * a mere observer. It then gets the session immediately only if no other client holds the device, and otherwise when
+   * it first sends a message for the device.
    */
   takeOver(device: DeviceRef, mayOnlyWatch: boolean): SubscribeOutcome {
     const { host, devices, sessions, counters, isShared } = this.#deps;
@@ -267,8 +277,9 @@ export class DeviceInbox {
   }
 
   /**
-   * Processes the items of one frame. A refused item does not affect the others. The frame gets the outcome of the
-   * first refusal, unless an item must be resent.
+   * Processes the items of one message, starting at index `from`. `before` is the combined outcome of the earlier
+   * items. A refused item does not affect the others. The message gets the outcome of the first refusal, unless an item
+   * must be resent.
    */
   #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: Outcome): Outcome {
     let result: Outcome = before;
@@ -392,6 +403,10 @@ export class DeviceInbox {
     return where.then((found) => this.#inTurn(() => this.#onPlaced(later, message, claim, found)));
   }
 
+  /**
+   * Publishes an item once it is known which node holds its device. With `elsewhere`, a client at another node keeps
+   * the session, and the item is published without one.
+   */
   #onPlaced(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, where: Whereabouts): Outcome {
     const { devices, publisher } = this.#deps;
     if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
@@ -437,6 +452,7 @@ export class DeviceInbox {
     return true;
   }
 
+  /** Whether a topic that seems to name this device may just be an ordinary topic of the broker. */
   #mayBePlain(device: DeviceRef): boolean {
     const isItself = this.#client.user === `${device.product}/${device.id}`;
     return this.#deps.hasPlainTopics && !isItself && !this.#deps.devices.isDevice(device);
@@ -457,6 +473,10 @@ export class DeviceInbox {
     return typeof parent === 'string' ? own(parent) : parent.then(own);
   }
 
+  /**
+   * Decides when the directory entry of a child must name its parent: always (`parent`), only if the entry has secrets
+   * or a parent (`entry`), or never (`undefined`).
+   */
   #findChildCheck(child: DeviceRef): ChildCheck | undefined {
     if (this.#isProven || !this.#permissions.principal.allows('speak', child)) return 'parent';
     // A login without a secret must not bypass the secret of another device.
@@ -482,7 +502,11 @@ export class DeviceInbox {
       : this.#refuse(message, 'not-authorized', `the device directory refuses ${orderKeyOf(device)}`);
   }
 
-  /** Returns the device's session, and opens one if it has none or the client takes it over. */
+  /**
+   * Returns the device's session, and opens one if it has none or the client takes it over. `claim` says whether the
+   * message takes the device from any other client (`takes`), only from a connectionless one (`moves`), or never
+   * (`shares`).
+   */
   #sessionFor(
     origin: DeviceOrigin,
     claim: TakeoverClaim,
@@ -605,7 +629,7 @@ function isSameDevice(one: DeviceRef, other: DeviceRef): boolean {
 /** The outcome of a message, available now or later. */
 type Outcome = MessageOutcome | Promise<MessageOutcome>;
 
-/** Checks whether an item of a frame is skipped, given the outcome of the items before it. */
+/** Checks whether an item of a message is skipped, given the outcome of the items before it. */
 function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean {
   return kind === 'send' ? outcome !== 'taken' : kind === 'more' && outcome === 'not-authorized';
 }
@@ -615,7 +639,7 @@ function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
   return before !== 'taken' || next === 'no-subscribers' ? before : next;
 }
 
-/** Combines the outcome of a frame so far with that of its next item. */
+/** Combines the outcome of a message so far with that of its next item. */
 function combineLater(before: Outcome, next: Outcome): Outcome {
   if (typeof before === 'string' && typeof next === 'string') return combine(before, next);
   return Promise.all([before, next]).then((both) => combine(...both));

@@ -1,3 +1,10 @@
+/**
+ * The last step of a device message in the gateway: validation, publishing and the decision to acknowledge.
+ *
+ * The latest values are the last value of each property of a device. They are kept in the device's record, and a backup
+ * is another node that stores them too. A message lingers when it is held back briefly to share a batch with others.
+ * The outcome `taken` means that a message was accepted.
+ */
 import { eventTopic, reportTopic } from '../api/device-topic.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -39,6 +46,10 @@ export interface PublisherDeps extends ArrivalDeps {
   readonly clock: Clock;
   readonly bus: BusApi;
   readonly durablePublisher?: DurablePublisher | undefined;
+  /**
+   * Lets another feature store something about a message, such as the progress of a firmware update, before it is
+   * acknowledged.
+   */
   readonly hold?: MessageHold | undefined;
   readonly counters: GatewayCounters;
   readonly products?: Products | undefined;
@@ -59,6 +70,7 @@ export type PublishedMessage = DeviceMessage & { readonly kind: 'report' | 'even
 interface TimedMessage {
   readonly decoded: PublishedMessage;
   readonly timeMs: number;
+  /** The position of the message among those of its device, which decides which values are the latest. */
   readonly order: ReportOrder | undefined;
   /**
    * The properties to store as the device's latest values. Undefined for an event, or if the gateway has no state for
@@ -284,6 +296,10 @@ export class DevicePublisher {
     }
   }
 
+  /**
+   * Returns the device's own timestamp in milliseconds, or `undefined` if the time of arrival must be used. `count` is
+   * an epoch timestamp in any unit, or `NaN` if the message has a time that could not be parsed.
+   */
   #findDeviceTime(device: DeviceRef, count: number | undefined, nowMs: number): number | undefined {
     if (count === undefined) return undefined;
     const timeMs = findReportTimeMs(count, nowMs);
@@ -432,7 +448,7 @@ function withPartialAndQuality(
 
 /**
  * Applies the time that was found in the product's time field, and removes that field from the properties unless the
- * model lists it.
+ * model lists it. `found` is `undefined` if the message has no such field, and `NaN` if its value is not a time.
  */
 function withDeviceTime({ model }: Product, message: PublishedMessage, found: number | undefined): PublishedMessage {
   if (found === undefined) return message;

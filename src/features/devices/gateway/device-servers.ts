@@ -13,9 +13,11 @@ interface Borrowed {
 }
 
 /**
- * Tracks the clients that accept commands for many devices, such as a LoRaWAN network server. A device with
- * `onlineForMs` outlives the connection of its server, and may send nothing for hours. Until it does, its commands are
- * routed to one of these clients.
+ * Finds a route for commands to a device that is online but has no session, which means that no client is bound to it.
+ * The gateway uses it for devices behind a server, here a client that accepts commands for many devices, such as a
+ * LoRaWAN network server. Such a device stays online for `onlineForMs` after each message, so it outlives the
+ * connection of its server, and may send nothing for hours. Until it does, each command borrows a temporary session on
+ * a matching server.
  */
 export class DeviceServers {
   readonly #protocol: Pick<DeviceProtocol, 'encode'>;
@@ -40,8 +42,8 @@ export class DeviceServers {
   }
 
   /**
-   * Calls `run` with a temporary session on a client that serves the device. Returns `undefined` if there is no such
-   * client.
+   * Calls `run` with a temporary session on a client that serves the device. `route` has the topic and client id by
+   * which the device's last messages arrived. Returns `undefined` if there is no such client.
    */
   borrow(
     device: DeviceRef,

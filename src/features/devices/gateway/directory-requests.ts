@@ -1,3 +1,9 @@
+/**
+ * Authorizes and serves the requests that devices send to the cluster. A request either reads the directory (the store
+ * of known devices, with their settings and latest values), or has `asks` and calls a service: desired values, a file
+ * chunk, a firmware update or provisioning. A client's inbox calls `handleDirectoryRequest` when the protocol needs
+ * such data to continue decoding a message.
+ */
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { stripTenantPrefixes } from '../../../base/tenant-names.js';
 import type {
@@ -34,6 +40,7 @@ export interface DirectoryRequestDeps {
 export interface Requester {
   readonly client: DeviceClient;
   readonly message: TransportMessage;
+  /** Whether the client is permitted to send messages for the device. */
   readonly allows: (device: DeviceRef) => boolean;
 }
 

@@ -1,10 +1,18 @@
+/**
+ * Supports `defineDeviceProtocol`, with which users write their own protocols. Their `decode` returns simple objects
+ * (`FrameMessage`), such as `{ device, properties, send }`. This file validates them and splits each into the items
+ * that the gateway processes one by one: a login, a report, an event, a reply, a change of online state, or a frame to
+ * send back.
+ */
 import { isBytes } from '../../../base/data.js';
 import { isPlainObject } from '../../../base/data.js';
 import { textToBytes } from '../../../base/text.js';
 import type { FrameMessage } from '../api/device-definition.js';
 import type { DecodedItem, DeviceOrigin, DeviceRef, TransportMessage } from '../api/device.js';
 
-/** The device that a connection has logged in as. A pooled client never has one. */
+/**
+ * The device that a connection has logged in as. A pooled client, which stands for unrelated devices, never has one.
+ */
 export interface ConnectionIdentity {
   device: DeviceRef | undefined;
   readonly isPooled: boolean;
@@ -93,6 +101,7 @@ function readOrigin(message: FrameMessage, product: string, identity: Connection
   return { device, via: via === undefined ? undefined : toDevice(product, via, identity), timeMs, onlineForMs };
 }
 
+/** Resolves a device id. `true` stands for the device that the connection has logged in as. */
 function toDevice(product: string, id: string | number | true, { device }: ConnectionIdentity): DeviceRef {
   if (id !== true) return { product: toName('product', product), id: toName('device', id) };
   if (device === undefined) throw new TypeError('the message names no device, and the connection has not logged in');

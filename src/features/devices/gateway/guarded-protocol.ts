@@ -16,8 +16,11 @@ import { TenantProtocol } from './tenant-protocol.js';
 import { findTenant } from '../../../base/tenant-names.js';
 
 /**
- * Protects the gateway from a user-supplied protocol, whose input comes from devices. An exception, or a result that
- * `DeviceProtocol` does not allow, becomes an error of that one message.
+ * Wraps the device protocol of a gateway, which may be user code and whose input comes from devices. An exception, or a
+ * result that `DeviceProtocol` does not allow, becomes an error of that one message.
+ *
+ * It also selects the protocol for each client. The client of a tenant gets a wrapper that confines it to the tenant's
+ * devices, or only JSON if the tenant may not use other protocols.
  */
 export class GuardedProtocol implements DeviceProtocol {
   readonly name: string;
@@ -41,8 +44,8 @@ export class GuardedProtocol implements DeviceProtocol {
   }
 
   /**
-   * Calls the `read` function of a `more` item. Its result must not contain a login, because the listener checks logins
-   * only in the first part.
+   * Calls the `read` function of a `more` item, by which a protocol defers part of its decoding. The result must not
+   * contain a login, because the listener checks logins only in the result of `decode`.
    */
   readMore(read: () => Decoded, client: DeviceClient): Decoded {
     try {

@@ -13,16 +13,19 @@ import type { GuardedProtocol } from './guarded-protocol.js';
  */
 export type CheckLogin = (login: DeviceLogin, client: DeviceClient) => Promise<string | undefined>;
 
-/** Dependencies that all inboxes of a gateway share. */
+/** Dependencies that all inboxes of a gateway share. An inbox (`DeviceInbox`) processes the messages of one client. */
 export interface InboxDeps extends DirectoryRequestDeps {
   readonly protocol: GuardedProtocol;
   readonly clock: Clock;
   /** Yields to the event loop. Resolves in a separate callback, after the node has read its sockets. */
   readonly pause: () => Promise<void>;
+  /** The protocol requires each connection to begin with a login message. */
   readonly needsLogin: boolean;
+  /** The clients belong to a broker, so they also use topics that belong to no device. */
   readonly isShared: boolean;
   readonly commands: DeviceCommands;
   readonly publisher: DevicePublisher;
+  /** Counts clients, devices and messages against the quotas of their logins. */
   readonly charges: ClientCharges;
   readonly login: CheckLogin | undefined;
   readonly revocations: Revocations;

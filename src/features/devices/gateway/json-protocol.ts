@@ -60,6 +60,7 @@ export class JsonProtocol implements DeviceProtocol {
     return isName(event) ? withSender(device, decodeEvent(device, event, payload)) : topicError(topic);
   }
 
+  /** Returns the device whose commands a subscription to `filter` would receive, if it is exactly one device. */
   findCommandTarget(filter: string): DeviceRef | undefined {
     const levels = filter.split('/');
     const [, , kind, name] = levels;
@@ -100,7 +101,7 @@ const nameLengthMax = 64;
 /** Max nesting depth of a payload. Reports need far less, and code that reads them later may be recursive. */
 const depthMax = 32;
 
-/** Max readings in one message, the same as in a profile. A longer list is refused. */
+/** Max reports in one message that contains a list of them. A longer list is refused. */
 const readingsMax = 1000;
 
 const { event: eventPrefix, ask: requestPrefix } = deviceTopics;

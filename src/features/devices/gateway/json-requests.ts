@@ -1,3 +1,9 @@
+/**
+ * The requests of the JSON device protocol. A device publishes on `{product}/{device}/ask/{name}` to get its desired
+ * values (`wanted`), a chunk of a file, its pending firmware update, or a secret of its own (`provision`). The response
+ * goes to `{product}/{device}/answer/{name}`, with the offset appended for a file chunk. A `ticket` is the signed token
+ * that grants access to one file.
+ */
 import { deviceTopics } from '../../../cluster/access/device-topics.js';
 import { isRecord } from '../../../config/field-errors.js';
 import { textToBytes } from '../../../base/text.js';
@@ -11,7 +17,10 @@ export const requestNames: ReadonlySet<string> = new Set(['wanted', 'file', 'fir
 const idLengthMax = 128;
 const ticketLengthMax = 4096;
 
-/** Decodes a device request of the JSON protocol. */
+/**
+ * Decodes a request into a `more` item: the gateway fetches what `needs` describes, and `read` encodes the result as
+ * the response.
+ */
 export function decodeRequest(device: DeviceRef, name: string, input: unknown): DecodedItem | DeviceFault {
   if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a request is a JSON object, such as {"id":"1"}' };
   const { id } = input;

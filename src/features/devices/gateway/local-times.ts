@@ -1,7 +1,10 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { findTimesInZone, type Offsets, toTimeInZone } from '../../../base/time/zone-offsets.js';
 
-/** The last reading of a device. `stepMs` is its distance from the previous reading. */
+/**
+ * The last reading (timestamped message) of a device. `timeMs` is its UTC time, and `stepMs` is its distance from the
+ * previous reading, which predicts the time of the next one.
+ */
 interface LastReading {
   readonly timeMs: number;
   readonly stepMs: number;

@@ -1,3 +1,9 @@
+/**
+ * The online state of devices at one gateway. A client is one sender on a transport, usually a connection. It carries a
+ * device if it has the device's session, the binding that routes commands to it. One client can carry many devices,
+ * such as the children behind a parent device (`via`). A device is kicked when the cluster disconnects it on purpose,
+ * for example because its login was revoked.
+ */
 import { hashText } from '../../../base/hash.js';
 import { SplitMap } from '../../../base/collections/split-map.js';
 import type { SenderPace, TopicMemo } from '../../../state/sinks/api.js';
@@ -27,6 +33,7 @@ export interface OnlineDevicesDeps {
   readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
   readonly answer: (session: DeviceSession, reply: PortReply) => void;
   readonly products: Products | undefined;
+  /** Delays reports briefly to batch them. `hurry` flushes those of one client. */
   readonly pace: SenderPace | undefined;
   /** The clients belong to a broker, so a topic may match the device format without coming from a device. */
   readonly isShared: boolean;
@@ -36,7 +43,10 @@ export interface OnlineDevicesDeps {
   readonly onGone: (session: DeviceSession) => void;
 }
 
-/** Per-device state that is needed to publish its reports. The `TopicMemo` belongs to `reportTopic`. */
+/**
+ * Per-device state that is needed to publish its reports. The `TopicMemo` fields cache the subscribers of
+ * `reportTopic`. A `memoRevision` of -1 means that nothing is cached yet.
+ */
 export interface ReportingDevice extends TopicMemo {
   readonly reportTopic: string;
   readonly orderKey: string;
@@ -135,7 +145,8 @@ export class OnlineDevices {
 
   /**
    * Opens the session of a device on a client. Returns `undefined` if there is no capacity, or the client has
-   * disconnected. For `givesWay` and `topic`, see `DevicePort`.
+   * disconnected. With `givesWay`, the session yields to a connection that another node opens at about the same time.
+   * `topic` is that of the message which brought the device online, from which a command topic can be derived later.
    */
   open(origin: DeviceOrigin, client: DeviceClient, givesWay = false, topic?: string): DeviceSession | undefined {
     const { sessions, charges } = this.#deps;
@@ -293,8 +304,8 @@ export class OnlineDevices {
 }
 
 /**
- * Whether the client may accept commands for many devices (see `DeviceServers`). A device without a connection fetches
- * its commands itself, so its client does not qualify.
+ * Whether the client may accept commands for many devices, as a LoRaWAN network server does. A device without a
+ * connection fetches its commands itself, so its client does not qualify.
  */
 function mayBeServer({ onlineForMs, hasOtherTopics }: DeviceClient): boolean {
   return onlineForMs === undefined || hasOtherTopics === true;

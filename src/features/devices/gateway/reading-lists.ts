@@ -1,3 +1,7 @@
+/**
+ * Prepares a message that contains many readings of one device, such as those that it buffered while offline, for
+ * publishing by the gateway. Each reading is one report item: the values of the device at one time.
+ */
 import { skewMsMax } from '../api/machine/report-order.js';
 import { findEpochMs } from '../../../base/time/epoch.js';
 import type { DecodedItem } from '../api/device.js';
@@ -20,7 +24,10 @@ export function toOldestFirst(
   return items.length > 1 && isReadingList(items) && isNewestFirst(items, products, nowMs) ? items.toReversed() : items;
 }
 
-/** Splits a long list of readings into parts, so that the node can do other work between them. */
+/**
+ * Splits a long list of readings into batches, so that the node can do other work between them. Each batch but the last
+ * ends in a `more` item, at which the gateway yields to the event loop before it reads the next batch.
+ */
 export function withPauses(items: readonly DecodedItem[]): readonly DecodedItem[] {
   if (items.length <= readingsPerTurn || !isReadingList(items)) return items;
   const readFrom = (start: number): readonly DecodedItem[] => {

@@ -5,8 +5,9 @@ import type { DeviceMessage, TransportMessage } from '../api/device.js';
 const counts = new WeakMap<TransportMessage, Map<string, number>>();
 
 /**
- * Returns the id by which sinks deduplicate a resent report, if its message has an id. The id is derived from the
- * content and not from the position in the message, because the first attempt may have skipped other reports.
+ * Returns the id by which streams, rules and bridges deduplicate a report that a device has resent, or `undefined` if
+ * the transport gave the message no id. One message can contain several reports. The id is derived from the content of
+ * the report and not from its position, because the first attempt may have skipped other reports.
  */
 export function findReportId(message: TransportMessage, decoded: DeviceMessage): string | undefined {
   if (message.id === undefined || !isData(decoded, 0)) return undefined;

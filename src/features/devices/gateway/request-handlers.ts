@@ -9,8 +9,9 @@ import type { GatewayDeps } from './device-gateway.js';
 import { ServiceRequestHandler } from './service-request-handler.js';
 
 /**
- * Returns the handlers with which a gateway serves the requests of devices. All gateways of a node share the request
- * limits.
+ * Connects a gateway to the other features of its node. `ask` reads the device directory, `services` serves the
+ * requests of devices for desired values, files, firmware and provisioning, and `hold` lets a feature store a message
+ * before it is acknowledged. All gateways of a node share one `services` handler, and thus its request limits.
  */
 export function requestHandlersOf(
   node: HostNode,
@@ -31,6 +32,10 @@ export function requestHandlersOf(
   };
 }
 
+/**
+ * Returns the services that features have registered, followed by the overrides, which may wrap them. Later entries
+ * win.
+ */
 async function loadServices(host: FeatureHost): Promise<readonly Partial<DeviceServices>[]> {
   const [parts, added] = await Promise.all([
     host.loadExtensions(deviceServices),

@@ -21,7 +21,10 @@ interface Waiting {
   readonly begin: () => void;
 }
 
-/** Limits the number and the total bytes of concurrent device requests. Further requests wait in FIFO order. */
+/**
+ * Limits the number and the total response bytes of the requests that devices make to a node, such as for firmware
+ * chunks or desired values, so that a whole fleet cannot exhaust its memory. Further requests wait in FIFO order.
+ */
 export class RequestLimiter {
   readonly #clock: Clock;
   readonly #waiting = new Set<Waiting>();

@@ -14,8 +14,12 @@ export interface RetainedDeps {
 }
 
 /**
- * Applies the retained messages of one client. They set latest values and online states, but are not published as
- * reports or events.
+ * Applies the retained MQTT messages that one gateway client delivers. A broker replays them on subscription, so their
+ * age is unknown, unlike that of a live message, which a device has just sent. They set the latest values and online
+ * states of devices, but are not published as reports or events.
+ *
+ * `RetainedStates` decides which devices are online. This class carries out its decisions by opening and closing
+ * sessions, which bind a device to the client.
  */
 export class RetainedDevices {
   readonly #deps: RetainedDeps;
@@ -47,7 +51,10 @@ export class RetainedDevices {
     );
   }
 
-  /** Applies an item of a retained message. Returns the reason if the product's model refuses it. */
+  /**
+   * Applies an item of a retained message. `source` is the topic on which it was retained. Returns the reason if the
+   * product's model refuses it.
+   */
   take(item: DecodedItem, source: string): string | undefined {
     // The device may have moved to another parent.
     if (item.kind === 'offline' && item.isRemoved === true && this.#isOfOtherClient(item.device)) return undefined;

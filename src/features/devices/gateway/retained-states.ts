@@ -1,3 +1,8 @@
+/**
+ * A broker replays retained MQTT messages in no particular order, and several topics can describe the same device. This
+ * file decides from them which devices are online and what their latest values are. A live message is one that is not
+ * such a replay. A parent (`via`) is a device that carries the messages of its children.
+ */
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { DecodedItem, DeviceOrigin, DeviceRef } from '../api/device.js';
 import { orderKeyOf } from './online-devices.js';

@@ -1,3 +1,7 @@
+/**
+ * Some devices repeat their password or token in their reports. The gateway removes such values before publishing, so
+ * that a reader of the events or the history cannot log in as the device.
+ */
 import { hasFields } from '../../../base/value-paths.js';
 import { dataDepthMax } from '../../../base/data.js';
 
@@ -9,7 +13,7 @@ type SecretCheck = (text: string) => boolean;
  */
 const substringLengthMin = 12;
 
-/** Returns a check for whether a string reveals the secret. See `LoginPass.showsSecret`. */
+/** Returns a check for whether a string reveals the secret. */
 export function createSecretCheck(secret: string): SecretCheck {
   return secret.length < substringLengthMin
     ? (text) => text === secret && text !== ''

@@ -29,7 +29,13 @@ export interface ServiceRequestHandlerDeps {
 
 type RequestOfKind<Kind> = Extract<DeviceServiceRequest, { readonly kind: Kind }>;
 
-/** Serves the requests of devices from `DeviceServices`. All gateways of a node share one instance. */
+/**
+ * Serves the requests that devices make to the cluster, after the gateway has authorized them. A device can request its
+ * desired values (`wanted`), its pending firmware update (an order), a chunk of a file for which it has a signed
+ * `ticket`, or a secret of its own in exchange for that of its product (provisioning). Other features implement these
+ * as `DeviceServices`, and this class calls them within size and concurrency limits. All gateways of a node share one
+ * instance.
+ */
 export class ServiceRequestHandler {
   readonly #deps: ServiceRequestHandlerDeps;
   readonly #limiter: RequestLimiter;
@@ -119,6 +125,9 @@ export class ServiceRequestHandler {
     });
   }
 
+  /**
+   * Calls a service through the limiter. `bytes` is the size of the file chunk in the response, or 0 if there is none.
+   */
   #run<T>(device: DeviceRef, bytes: number, work: (services: DeviceServices) => Promise<T>): Promise<T> {
     this.#loading ??= this.#deps.load().then((parts) => Object.assign({ ...defaultServices }, ...parts));
     const loading = this.#loading;

@@ -16,9 +16,12 @@ import { CombinedProtocol } from '../protocols/combined-protocol.js';
 import { JsonProtocol } from './json-protocol.js';
 
 /**
- * The protocol for the clients of tenants: JSON, plus the `forTenants` protocols of the broker's protocol. The inner
- * protocols see only tenant-local names. This class converts each device in their results to its cluster-wide name, so
- * no payload can name a device outside the tenant.
+ * The device protocol for the clients of tenants, the customers who share a cluster in isolation. It consists of JSON
+ * and of the protocols that the broker's protocol lists in `forTenants`.
+ *
+ * The cluster-wide name of a tenant's product has the tenant as a prefix, but the inner protocols see only the tenant's
+ * own names, without it. This class adds the prefix to each device in their results, so no payload can name a device
+ * outside the tenant.
  */
 export class TenantProtocol implements DeviceProtocol {
   readonly name: string;

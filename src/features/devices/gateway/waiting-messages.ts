@@ -1,4 +1,8 @@
-/** Tracks the asynchronous work of one client, behind which its later messages must queue. */
+/**
+ * Keeps the messages of one gateway client in order while one of them waits, for example for a login or a directory
+ * lookup. The client's inbox chains each later message to `tail`. This class counts the chained work, so that the inbox
+ * can refuse messages when too many are waiting.
+ */
 export class WaitingMessages {
   /** Settles when the last queued work has finished. `undefined` if nothing is pending. */
   tail: Promise<unknown> | undefined;

@@ -7,9 +7,12 @@ import type { Registry } from '../../../state/registry/api.js';
 import { registry as registryFeature } from '../../../state/registry/feature.js';
 
 /**
- * This node's participation in the election of the one node that runs a listener. The elected node continues until it
- * learns of another leader, even while the registry has no majority: reading a device twice is better than not reading
- * it.
+ * This node's participation in the election of the one node that runs a listener. It is used for listeners that connect
+ * out, such as a Modbus poller, where every node would otherwise read the same devices. `onChange` is called when
+ * `isChosen` changes.
+ *
+ * The elected node continues until it learns of another leader, even while the registry has no majority: reading a
+ * device twice is better than not reading it.
  */
 export class Candidacy {
   readonly #node: HostNode;

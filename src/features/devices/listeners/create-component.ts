@@ -29,8 +29,9 @@ export interface ComponentDeps {
 }
 
 /**
- * Creates the network component of a transport. Libraries are imported lazily, so that only nodes that use a transport
- * load them.
+ * Creates the network component of a listener: the transport-specific half, which accepts or dials connections and
+ * hands each one to the gateway as a client. `plan` is the listener's validated configuration. Libraries are imported
+ * lazily, so that only nodes that use a transport load them.
  */
 export async function createComponent(deps: ComponentDeps): Promise<NetworkComponent> {
   const { node, plan, context, connections } = deps;
@@ -77,6 +78,7 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
   });
 }
 
+/** Polls the units at the other end of a dialed connection or a serial line. The plan lists them as its only modem. */
 function createModbusHandler(context: ComponentContext, plan: ModbusPlan): ConnectionHandler {
   const modem = must(plan.modems[0], 'units');
   return (connection, accept, onEnd) => {

@@ -1,3 +1,9 @@
+/**
+ * Turns the options of a device listener into a plan, its validated configuration, without opening anything. A listener
+ * is one address at which devices connect (`listen`), or one connection that the node makes to them (`connect`). The
+ * scheme of the URL selects the transport. The checks also refuse a listener that other machines could reach without
+ * authentication.
+ */
 import { type Address, findAddress, isLoopbackHost } from '../../../base/address.js';
 import { ClusterError } from '../../../base/errors.js';
 import { findDeviceByName } from '../gateway/frame-items.js';
@@ -19,7 +25,10 @@ import {
 } from './options.js';
 import { planModbus } from './plan-modbus.js';
 
-/** A transport and its specific settings. */
+/**
+ * A transport and its specific settings. `modbus` dials a Modbus device, whereas `modems` listens for modems that dial
+ * in and are then polled.
+ */
 export type TransportPlan =
   | { readonly kind: 'tcp'; readonly framing: Framing }
   | { readonly kind: 'tcp-client'; readonly framing: Framing }
@@ -163,6 +172,7 @@ function planTransport(
   return { kind, framing: read(framingField, framing, { of: 'a listener', path: ['frame'] }) };
 }
 
+/** Adds the topic on which a Sparkplug primary host publishes its own state, unless a filter already covers it. */
 function withHostState(filters: readonly string[], { hostState }: DeviceProtocol): readonly string[] {
   return hostState === undefined || filters.some((filter) => hostState.isInFilter(filter))
     ? filters

@@ -1,3 +1,8 @@
+/**
+ * Implements the resource kind `listener`. A resource is a document in the cluster's registry that the selected nodes
+ * run. This file converts such a document to the options of a device listener, validates it, and starts and updates the
+ * listener.
+ */
 import { ClusterError, readField } from '../../../base/errors.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { createSerializer } from '../../../base/time/serializer.js';
@@ -40,7 +45,10 @@ function readFields(document: ResourceDocument, variables?: Variables): Partial<
   return readDocument(listenerResource, document, { variablePrefix: 'LISTENER_', variables, withoutDefaults: true });
 }
 
-/** Starts the listener of a document. */
+/**
+ * Starts the listener of a document. If the node is one of several supervised processes on a machine, only one of them
+ * runs a connectionless listener.
+ */
 export function runListener(
   node: HostNode,
   resources: ListenerResources,

@@ -12,7 +12,10 @@ import { findRemoteIp, isInRange } from '../../../base/ip-range.js';
 import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
 import { createProxyLayer } from '../../../io/transport/proxy-layer.js';
 
-/** The TCP connections of one listener, with TLS if its URL says so. New certificates apply to new connections. */
+/**
+ * Opens the TCP sockets of one device listener, incoming or outgoing, and adds the PROXY protocol and TLS if its
+ * options require them. Certificate files are watched, and new certificates apply to new connections.
+ */
 export class ListenerSockets implements Connections {
   readonly #parts: HostParts;
   #handshakeMs = defaultLimits.connectTimeoutMs;

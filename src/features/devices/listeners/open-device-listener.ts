@@ -18,7 +18,11 @@ import { refuseRevoked } from '../api/refuse-revoked.js';
 import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
 import { thrownToFields } from '../../../base/handler-bugs.js';
 
-/** A listener on one socket. */
+/**
+ * A device listener on one socket. It combines a network component, which handles the transport, with a gateway, which
+ * decodes the messages with the device protocol and publishes them. `plan` is its validated configuration. If a change
+ * needs a new socket, `RunningListener` replaces the whole object.
+ */
 export interface OpenDeviceListener {
   readonly gateway: NodeGateway;
   readonly plan: ListenerPlan;

@@ -11,7 +11,14 @@ import { createModbusProtocol } from '../network/modbus/modbus-protocol.js';
 import { registersToBlocks, resolveRegisters } from '../network/modbus/register-table.js';
 import { type ListenerSettings, modbusFields, serialFields } from './options.js';
 
-/** Validates the options of a Modbus listener. Throws `invalid-options`. */
+/**
+ * Validates the options of a Modbus listener, and derives its protocol and its polling schedule. Throws
+ * `invalid-options`.
+ *
+ * A unit is one Modbus device on a connection, addressed by its unit id. A modem dials in to the node, identifies
+ * itself by its first bytes (the greeting), and has units behind it. The option `units` alone is represented as one
+ * modem with an empty name and greeting.
+ */
 export function planModbus(
   options: ListenerSettings,
   isSerial: boolean,

@@ -1,9 +1,16 @@
+/**
+ * The rules by which the cluster agrees on whether a device is online, and at which node. A node carries a device while
+ * it has the device's connection. It sends a claim, its statement of the device's state, to the node that owns the
+ * device's record in the directory. Claims can arrive late or conflict, as when a device reconnects to another node, so
+ * the owner uses these pure functions to decide which one to store.
+ */
 import type { DeviceState } from '../api/device.js';
 
 /** One node's statement about the online state of a device. */
 export interface Claim {
   readonly state: DeviceState;
   readonly node: string;
+  /** Higher each time a node of this name starts. */
   readonly epoch: number;
   /**
    * Orders the claims about a device. The nodes that carry devices issue even versions. An odd version marks a claim
@@ -15,7 +22,9 @@ export interface Claim {
   readonly sinceMs: number;
   readonly reason?: string | undefined;
   readonly clientId?: string | undefined;
+  /** The parent device that carries the messages of this one. */
   readonly via?: string | undefined;
+  /** The edge (a remote node or cluster that forwards to this one) at which the device is connected. */
   readonly edge?: string | undefined;
   /**
    * The device stays online at least until this time. Set only for a device that is online for a period after each

@@ -1,3 +1,10 @@
+/**
+ * The pure logic of device secrets, such as `password` and `accessToken`: issuing one during provisioning, marking it
+ * as used, rotating it, and checking a login against current and old ones. In provisioning, a device presents the
+ * shared secret of its product and gets one of its own. It may repeat that until it has first used the new secret, in
+ * case the response was lost. The state that all this needs is stored in a note beside each secret.
+ */
+
 /** The plaintext secrets of a device by name, including their notes (`SecretNote`). */
 export type SecretMap = Readonly<Record<string, string>>;
 
@@ -35,7 +42,11 @@ interface SecretNote {
   readonly unused?: { readonly version: number; readonly wasOnline: boolean };
 }
 
-/** The parts of a device's record that the functions in this file need. */
+/**
+ * The parts of a device's record that the functions in this file need. `entry` is its directory entry. `claim` is its
+ * online state: `version` grows with each change, and `session` is the version at which it connected, set only while it
+ * is connected.
+ */
 export interface SecretRecord {
   readonly entry?: { readonly secrets?: SecretMap; readonly parent?: string; readonly disabled?: boolean } | undefined;
   readonly claim?: { readonly version: number; readonly session?: number | undefined } | undefined;

@@ -17,8 +17,9 @@ const graceMsMax = 300_000;
 const spansMax = 100;
 
 /**
- * Records when the cluster was listening to devices, and extends timeouts by the outages in between. All times are on
- * one monotonic clock.
+ * Keeps an outage of the cluster from being blamed on devices. It records when the cluster was listening to devices,
+ * and extends a timeout, such as the time for which a silent device stays online, by the outages in between. All times
+ * are on one monotonic clock.
  */
 export class UptimeSpans {
   /** The known uptime, sorted and without overlaps. */
@@ -47,8 +48,8 @@ export class UptimeSpans {
 
   /**
    * Returns the end of a timeout that would run from `sinceMs` to `dueMs` without outages. During an outage the result
-   * grows with `nowMs`. Login queues count only for a device that `needsLogin`, or whose connection an outage has
-   * ended.
+   * grows with `nowMs`. Time in which logins were queued is added too, but only if `needsLogin` is set or an outage has
+   * already extended the timeout.
    */
   findEndMs(sinceMs: number, dueMs: number, nowMs: number, needsLogin = false): number {
     const endMs = this.#addOutages(sinceMs, dueMs, nowMs);

@@ -5,7 +5,11 @@ import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/pr
 import type { DocumentField } from './document-field.js';
 import { readEach, readListed, readRange } from './native-model.js';
 
-/** Reads a thing model (TSL) of Aliyun IoT, in its complete or its simplified form. */
+/**
+ * Converts a thing model (TSL) of Aliyun IoT, in its complete or its simplified form, to the model of a product: the
+ * properties, events and commands of one kind of device. The readers are generators (`Sliced`) that yield regularly, so
+ * that a large file does not block the event loop.
+ */
 export function* readAliyunModel(root: DocumentField): Sliced<ThingModel> {
   return {
     properties: yield* readListed(root.at('properties').items(), 'identifier', readProperty),

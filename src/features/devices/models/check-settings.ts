@@ -9,8 +9,8 @@ import { listNames, ValueCheck } from './value-check.js';
 type Settings = Readonly<Record<string, unknown>>;
 
 /**
- * Converts changed settings to the types that their product declares. Throws `invalid-value` for the first one that
- * does not fit.
+ * Validates a change of a device's settings, the configuration values in its directory entry, and converts them to the
+ * types that its product declares. Throws `invalid-value` for the first one that does not fit.
  */
 export function checkSettings(product: ProductModel | undefined, given: Settings): Settings {
   const models = product?.settings;

@@ -17,12 +17,17 @@ export interface ProductDeps {
 
 type Finding = 'invalid' | 'unknown' | 'commandsRefused';
 
-/** The name of the command, the event and the property of an update. A model need not list them. */
+/** The name of the built-in command, event and property that firmware updates use. A model need not list them. */
 const firmware = 'firmware';
 const updateAttribute = /^fw_(?:title|version|tag|size|checksum|checksum_algorithm)$/;
 const anything: ValueModel = { type: 'any' };
 
-/** A product that checks messages against its model. */
+/**
+ * A product (a kind of device) at run time. It validates the reports, events and commands of its devices against its
+ * model, and converts their values to the declared types. An invalid command is always refused. An invalid report or
+ * event is counted, and is refused only with `ifInvalid: refuse`. The commands `read` and `write` are built in, and get
+ * or set properties.
+ */
 export class CheckedProduct implements Product {
   readonly model: ProductModel;
   readonly provisioning: Provisioning | undefined;

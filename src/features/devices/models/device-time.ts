@@ -1,3 +1,7 @@
+/**
+ * Reads the timestamp that a device puts into its own report, so that the report is stored with the time of measurement
+ * instead of the time of arrival.
+ */
 import { findNumber } from '../../../config/read-leaf.js';
 import { isDate } from '../../../base/data.js';
 import { readField } from '../../../base/errors.js';
@@ -9,8 +13,9 @@ import type { Product, ProductPolicy } from '../api/product.js';
 const commonTimeFields = ['ts', 'time', 'timestamp', 'timeMs', 'datetime'];
 
 /**
- * Creates `Product.findTime`, which reads the time from the product's `timeField`. Returns `undefined` if there is no
- * such field.
+ * Creates `Product.findTime`, which reads the time from the product's `timeField`. Returns `undefined` if the product
+ * has no such field. The created function returns `undefined` if a message has no time, and `NaN` if its time cannot be
+ * parsed.
  */
 export function createTimeFinder({ timeField, timeZone = 'UTC' }: ProductPolicy): Product['findTime'] {
   if (timeField === undefined) return undefined;
@@ -27,8 +32,9 @@ export function findTimeField(properties: Readonly<Record<string, unknown>>): st
 }
 
 /**
- * Parses an epoch timestamp, or an ISO 8601 time, which is in the zone of `offsetAt` unless it has an offset. An epoch
- * timestamp stays in its unit: the gateway detects the unit, and reports an implausible value.
+ * Parses an epoch timestamp, or an ISO 8601 time. If the latter has no offset, `fromLocal` converts it to UTC from the
+ * zone that `offsetAt` describes. An epoch timestamp stays in its unit: the gateway detects the unit, and reports an
+ * implausible value.
  */
 export function findTime(value: unknown, offsetAt: Offsets = () => 0, fromLocal = toTimeInZone): number | undefined {
   if (typeof value === 'object' && value !== null) return isDate(value) ? fromMs(value.getTime()) : undefined;

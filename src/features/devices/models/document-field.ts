@@ -18,9 +18,12 @@ import { describeGiven } from '../../../base/option-checks.js';
 const kinds = { text: text(), number: number(), flag: boolean() };
 
 /**
- * A cursor into a parsed file, for content that field declarations cannot describe: expressions, and the models of
- * other platforms. An invalid value throws `invalid-options`. The `details` of the error have the path of each problem,
- * from which a caller finds the line.
+ * A cursor into a parsed YAML or JSON file, such as a product or a protocol profile. It reads content that static field
+ * declarations cannot describe: expressions, and the models of other platforms. For example,
+ * `root.at('specs').at('unit').given?.text()` reads an optional string.
+ *
+ * An invalid value throws `invalid-options`. The `details` of the error have the path of each problem, from which a
+ * caller finds the line.
  */
 export class DocumentField {
   /** The parsed value. `null` is normalized to `undefined`. */

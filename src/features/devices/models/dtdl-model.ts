@@ -6,8 +6,9 @@ import type { DocumentField } from './document-field.js';
 import { readEach, readListed } from './native-model.js';
 
 /**
- * Reads a DTDL 2 model. `first` is the interface of the device, and `others` are the interfaces that it refers to.
- * Nothing is fetched.
+ * Converts a model in DTDL 2, Azure's Digital Twins Definition Language, to the properties and commands of a product.
+ * `first` is the interface of the device, and `others` are the interfaces that it refers to. Nothing is fetched. The
+ * readers are generators (`Sliced`) that yield regularly, so that a large file does not block the event loop.
  */
 export function* readDtdlModel(first: DocumentField, others: readonly DocumentField[]): Sliced<ThingModel> {
   const reader = new DtdlReader();

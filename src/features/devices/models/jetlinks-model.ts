@@ -4,7 +4,11 @@ import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/pr
 import type { DocumentField } from './document-field.js';
 import { readListed, readRange } from './native-model.js';
 
-/** Reads the thing model that JetLinks exports. */
+/**
+ * Converts the thing model that the IoT platform JetLinks exports to the model of a product: the properties, events and
+ * commands of one kind of device. The readers are generators (`Sliced`) that yield regularly, so that a large file does
+ * not block the event loop.
+ */
 export function* readJetLinksModel(root: DocumentField): Sliced<ThingModel> {
   return {
     properties: yield* readListed(root.at('properties').items(), 'id', readProperty),

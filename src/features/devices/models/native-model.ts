@@ -7,8 +7,9 @@ import { commandFields, eventFields, valueFields, valueTypes } from '../products
 import type { DocumentField } from './document-field.js';
 
 /**
- * Reads `properties`, `events`, `commands` and `settings` in the native YAML format of scalebus. Like all model
- * readers, it yields after each member.
+ * Reads the model of a product (a kind of device) in the native YAML format of scalebus: its `properties`, `events`,
+ * `commands` and `settings`, with their types and limits. Like all model readers, it is a generator that yields after
+ * each member, so that a large file does not block the event loop.
  */
 export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
   return withoutUndefined({

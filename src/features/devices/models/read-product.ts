@@ -15,8 +15,12 @@ import { readNativeModel } from './native-model.js';
 const membersPerSlice = 100;
 
 /**
- * Reads a product, or the model of another platform. `defaultName` is used if the document has no name. Secrets may
- * refer to `variables`. Throws `invalid-options`.
+ * Reads the parsed document of a product, which describes one kind of device. The document is in the native format, or
+ * is a model of another platform (DTDL, Aliyun or JetLinks), which is recognized by its shape. The generator yields
+ * regularly, so that the caller can spread the work over time slices.
+ *
+ * `defaultName` is used if the document has no name. `typed` is the same document with each scalar as it was written
+ * (`007`, not 7). Secrets may refer to `variables`. Throws `invalid-options`.
  */
 export function* readProductInSlices(
   document: unknown,

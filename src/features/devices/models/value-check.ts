@@ -8,7 +8,11 @@ import { findOwn } from './document-field.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Checks the values of one message. A value is copied only if something in it is converted. */
+/**
+ * Validates the values of one device message or command against the model of its product, and converts them to the
+ * declared types, such as `'21.5'` to 21.5. It does not throw: the caller reads `why` and `unknown` afterwards. A value
+ * is copied only if something in it is converted.
+ */
 export class ValueCheck {
   /** The first validation error. */
   why: string | undefined;
@@ -20,7 +24,7 @@ export class ValueCheck {
 
   /**
    * With `isCommand`, the check is strict. A device may send unknown fields, and `null` for a value that it does not
-   * have, but a command may not.
+   * have, but a command may not. With `isPartial`, required fields of objects may be missing.
    */
   constructor(isCommand: boolean, isPartial = false) {
     this.#isPartial = isPartial;

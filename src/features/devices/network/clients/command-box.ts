@@ -9,7 +9,7 @@ export interface WaitingCommand {
   readonly reject: (error: ClusterError) => void;
 }
 
-/** A device that waits for commands. */
+/** A device that waits for commands, with an HTTP long poll or a CoAP observation. */
 export interface CommandWatcher {
   onCommand(): void;
   /** Called when a newer request watches the same path, which means that this one is probably dead. */
@@ -19,8 +19,9 @@ export interface CommandWatcher {
 }
 
 /**
- * Queues commands until their device polls their topic or a prefix of it. The gateway limits their number, and
- * withdraws them when they time out.
+ * Queues commands for HTTP and CoAP devices, which have no connection to push them on, until the device polls for them.
+ * A path is the topic of a command or a prefix of it, such as `boiler/b1/command`. The gateway limits the number of
+ * commands, and withdraws them when they time out.
  */
 export class CommandBox {
   readonly #byPath = new Map<string, Map<TransportMessage, WaitingCommand>>();

@@ -62,7 +62,12 @@ const unauthenticatedBytesMax = 64 * 1024 * 1024;
 /** The admission of every client if the listener has no `authenticate` hook. */
 export const admitAll: Admission & { kind: 'admitted' } = { kind: 'admitted', allows: () => true };
 
-/** The settings, counters, log and admission checks that a network component and its clients share. */
+/**
+ * The settings, counters, log and admission checks that a network component and its clients share. A network component
+ * is the transport half of a device listener, such as its TCP or CoAP server. It hands each sender as a client to the
+ * gateway, which decodes and publishes the messages. An admission is the result of authenticating a client, and says
+ * for which devices it may send.
+ */
 export class ComponentContext {
   readonly clock: Clock;
   readonly random: Random;

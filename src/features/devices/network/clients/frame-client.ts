@@ -20,8 +20,8 @@ export interface FrameWire {
   readonly remote: string;
   readonly user?: string | undefined;
   /**
-   * The connection's slot among the unauthenticated clients. It is released when the hook admits the client, or when
-   * its first message is accepted.
+   * The connection's entry in the listener's limit on unauthenticated connections. It is released when the
+   * `authenticate` hook admits the client, or when its first message is accepted.
    */
   readonly stranger?: UnauthenticatedConnection | undefined;
   /** Frames end with a delimiter and cannot contain arbitrary bytes, so file chunks are sent in Base64. */

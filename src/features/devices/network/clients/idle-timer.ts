@@ -6,6 +6,10 @@ export class IdleTimer {
   readonly #clock: Clock;
   readonly #onIdle: () => void;
   #deadline: MonotonicMs | undefined;
+  /**
+   * When the scheduled timer fires. `Infinity` if none is scheduled. `-Infinity` after `stop`, so that no deadline is
+   * earlier.
+   */
   #timerAt = Infinity;
   #cancel: CancelTimer | undefined;
 

@@ -23,8 +23,9 @@ export interface DialTarget {
 }
 
 /**
- * A network component that maintains one outgoing connection, with exponential backoff after failures. It has no
- * connection while it is paused.
+ * The transport of a device listener that connects out, to a Modbus device, a TCP server or an external MQTT broker. It
+ * maintains one connection, with exponential backoff after failures, and runs `converse` on each new one. It has no
+ * connection while the listener is paused.
  */
 export class Redialer implements NetworkComponent {
   readonly kind: string;

@@ -17,8 +17,9 @@ const messageOverheadBytes = 512;
 const waitingBytesMax = 33_554_432;
 
 /**
- * A device client that stands for all HTTP or CoAP requests with the same credentials. It is not tied to an address or
- * a connection, so a device may change them at any time.
+ * Presents all HTTP or CoAP requests with the same credentials to the gateway as one long-lived client, because the
+ * gateway expects something like a connection. It is not tied to an address or a connection, so a device may change
+ * them at any time. Commands wait in `box` until the device polls for them.
  */
 export class RequestClient implements DeviceClient {
   readonly clientId: string;
@@ -34,8 +35,10 @@ export class RequestClient implements DeviceClient {
   /** The credentials are checked again after this time. */
   admittedUntil = 0;
   readonly #context: ComponentContext;
+  /** Limits how many message bytes the whole listener decodes in one turn of the event loop. */
   readonly #budget: TurnBudget;
   readonly #idle: IdleTimer;
+  /** Removes this client from the listener's table. */
   readonly #forget: () => void;
   #handlers: DeviceClientHandlers | undefined;
 

@@ -11,7 +11,7 @@ export interface Credentials {
   readonly remote: string;
   readonly user: string | undefined;
   readonly password: string | undefined;
-  /** See `ConnectAttempt.isToken`. */
+  /** The password is an access token, which identifies the device without a user name. */
   readonly isToken?: boolean;
   /** See `ConnectAttempt.isEnrolling`. */
   readonly isEnrolling?: boolean;
@@ -21,7 +21,11 @@ export interface Credentials {
 /** The client of a request, or the reason for refusing the request. */
 export type FoundClient = RequestClient | 'bad-credentials' | 'overloaded' | 'retry';
 
-/** The clients of an HTTP or CoAP listener, by their credentials. */
+/**
+ * Authenticates the requests of an HTTP or CoAP listener, and maps each to a `RequestClient`, which represents all
+ * requests with the same credentials at the gateway. A successful check is cached for a minute, so that the
+ * `authenticate` hook does not run for every request.
+ */
 export class RequestClients {
   readonly #context: ComponentContext;
   readonly #accept: Accept;

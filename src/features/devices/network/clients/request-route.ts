@@ -2,7 +2,10 @@ import type { RequestRoute } from '../../api/device.js';
 import type { ComponentSettings } from './component-context.js';
 import type { Credentials } from './request-clients.js';
 
-/** Adds the token or user that the protocol has found in the path to the credentials of a request. */
+/**
+ * Adds the token or user that the device protocol has found in the path of an HTTP or CoAP request to its credentials.
+ * ThingsBoard devices, for example, send their token as in `/api/v1/TOKEN/telemetry`.
+ */
 export function withRouteLogin(
   credentials: Credentials,
   { token, user }: RequestRoute,
