@@ -105,7 +105,8 @@ export class RetainedDevices {
     const { sessions, devices, host } = this.#deps;
     const [session, name] = [sessions.find(device), refToName(device)];
     if (session !== undefined) devices.leave(session);
-    // Unlike `leave`, this claim does not end the device's session at another node, to which it may have moved.
+    // Mark the device offline in the directory. Unlike `leave`, this does not end its session at another node, to which
+    // it may have moved.
     else if (host.held.find(name) === undefined) host.held.release(name, { state: 'offline', reason });
   }
 }

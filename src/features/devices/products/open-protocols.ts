@@ -1,3 +1,8 @@
+/**
+ * Resolves the `protocol` option of a listener or broker to one device protocol. Each source is the name of a built-in
+ * protocol, a name with a setting (`zigbee2mqtt:attic`), a profile, or a protocol object. A profile is a protocol that
+ * is written in YAML. Several sources are combined, and tried in order.
+ */
 import { readField } from '../../../base/errors.js';
 import { optionError } from '../../../base/option-checks.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
@@ -33,6 +38,7 @@ const sparkplugHost = 'sparkplug:';
 /** Protocols that are tried last, because their topics may begin with anything. */
 const lastNames: readonly Source[] = ['shelly', 'json', 'homeassistant'];
 
+/** The sort key of a source. It is -1 for all but `lastNames`, so the others come first and keep their order. */
 function rankOf(source: Source): number {
   return lastNames.indexOf(
     typeof source === 'string' && source.startsWith('homeassistant:') ? 'homeassistant' : source,

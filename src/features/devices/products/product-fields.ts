@@ -1,3 +1,7 @@
+/**
+ * The schema of a product document. A product is a kind of device, such as `boiler`: its properties, events, commands
+ * and settings, and the policies for its devices.
+ */
 import type { Field } from '../../../config/field.js';
 import {
   boolean,

@@ -17,8 +17,9 @@ import { productsOf } from '../api/node-products.js';
 import { readDocumentsInSlices, type Warn } from './yaml-documents.js';
 
 /**
- * Reads products from files. A product without a name is named after its file, up to the first dot. Rejects with
- * `invalid-options`.
+ * Reads products, the descriptions of kinds of devices, from files. A product without a name is named after its file,
+ * up to the first dot. `pause` is awaited between slices of the work, and `variables` are those that secrets may refer
+ * to. Rejects with `invalid-options`.
  */
 export async function readProductFiles(
   sources: readonly (string | ResourceSource)[],

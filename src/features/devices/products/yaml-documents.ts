@@ -10,7 +10,11 @@ import { findOwn } from '../models/document-field.js';
 /** Receives one warning for each suspicious string in a file. */
 export type Warn = (warning: string) => void;
 
-/** Reads each document of a YAML or JSON file. Throws `invalid-options` with file, line and column. */
+/**
+ * Parses a YAML or JSON file of products or protocol profiles, and calls `read` for each document in it. `typed` is the
+ * same document with each scalar as it was written (`007`, not 7). Any error, also one from `read`, is thrown as
+ * `invalid-options` with file, line and column.
+ */
 export function readDocuments<T>(
   source: ResourceSource,
   read: (value: unknown, typed: unknown) => T,

@@ -1,3 +1,9 @@
+/**
+ * The built-in profiles for Tasmota, Zigbee2MQTT, Shelly and The Things Stack. A profile is a device protocol written
+ * in YAML: `topics` maps MQTT messages to reports, events and replies, and `commands` maps commands to MQTT messages.
+ * Most values are CEL expressions, in which `value` is the parsed payload and `text` the payload as a string.
+ * `profile-fields.ts` documents the fields.
+ */
 import { chirpStack } from './chirpstack-profile.js';
 
 /**

@@ -1,4 +1,7 @@
-/** The MQTT integration of ChirpStack 4, with JSON. A device is named by its EUI. */
+/**
+ * The built-in profile (a device protocol written in YAML) for the MQTT integration of the LoRaWAN network server
+ * ChirpStack 4, with JSON payloads. A device is named by its EUI.
+ */
 export const chirpStack = `product: chirpstack
 onlineFor: 25h
 topics:

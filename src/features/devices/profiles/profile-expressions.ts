@@ -28,7 +28,11 @@ export interface ProfileLanguage {
   readonly warn: ((warning: string) => void) | undefined;
 }
 
-/** Compiles the expressions of one entry of a profile. */
+/**
+ * Compiles the CEL expressions of one entry of a profile. A profile is a device protocol written in YAML, and each
+ * entry describes one topic or command, with expressions such as `report: value.params`. `names` are the variables that
+ * this entry adds, and `owner` is the entry itself, at which errors are reported.
+ */
 export class ProfileExpressions {
   readonly #environment: Environment;
   readonly #names: readonly string[];

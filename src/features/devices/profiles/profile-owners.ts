@@ -3,7 +3,14 @@ import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.js';
 import type { Profile, TopicEntry } from './read-profile.js';
 import type { TopicTemplate } from './topic-template.js';
 
-/** Derives, for each topic of a profile, which device it belongs to and which devices may publish on it. */
+/**
+ * Derives the topic permissions of devices from a profile, a device protocol written in YAML. For each topic, the
+ * result says which device it belongs to, and which devices may publish on it (`senders`).
+ *
+ * Devices are given as `product/id` patterns. `{device}` stands for that level of the topic, and `*` for a name that
+ * the topic does not reveal. For example, `tele/{device}/STATE` belongs to `tasmota/{device}`. A skipped entry has only
+ * a topic, and its messages are not decoded.
+ */
 export function profileToOwners(profile: Profile): readonly TopicOwner[] {
   const { topics, commands, ignore } = profile;
   const parents = new Set(

@@ -13,7 +13,7 @@ export interface Credentials {
   readonly password: string | undefined;
   /** The password is an access token, which identifies the device without a user name. */
   readonly isToken?: boolean;
-  /** See `ConnectAttempt.isEnrolling`. */
+  /** The request is for the device's first secret (provisioning), and has its proof in the body. */
   readonly isEnrolling?: boolean;
   readonly certificate: PeerCertificate | undefined;
 }

@@ -35,7 +35,11 @@ export type SocketPlan = { readonly kind: string; readonly address: Address } & 
   | { readonly datagrams: Datagrams; readonly receive: (accept: Accept, socket: DatagramSocket) => DatagramService }
 );
 
-/** A component that listens on one socket. */
+/**
+ * The transport of a device listener that listens on a TCP or UDP socket. It owns the socket and applies the limits
+ * that all transports share. The wire protocol is left to a service (TCP frames, HTTP, WebSocket, Modbus modems, UDP or
+ * CoAP), which hands each client to the gateway with `accept`.
+ */
 export class SocketComponent implements NetworkComponent {
   readonly kind: string;
   readonly #context: ComponentContext;

@@ -1,3 +1,7 @@
+/**
+ * Lets CoAP devices send and fetch bodies that do not fit into one datagram. The response codes used here are 2.31
+ * (Continue), 4.08 (Request Entity Incomplete) and 4.13 (Request Entity Too Large).
+ */
 import type { ComponentContext } from '../clients/component-context.js';
 import { ByteWindow } from '../framing/byte-window.js';
 import { type Block, blockOption, type CoapResponse, numberOption } from './coap-options.js';

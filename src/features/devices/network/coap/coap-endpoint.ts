@@ -1,3 +1,7 @@
+/**
+ * Reliable CoAP messaging over UDP, below `CoapService`. The codes used here are 0.00 (empty message), 0.01 (GET), any
+ * other 0.xx (the other request methods), 4.01 (Unauthorized) and 5.03 (Service Unavailable).
+ */
 import { generate, type Packet, parse, type ParsedPacket } from 'coap-packet';
 import { after, type CancelTimer } from '../../../../base/clock.js';
 import { errorText } from '../../../../base/errors.js';
@@ -9,7 +13,7 @@ import { RecentMap } from './recent-map.js';
 /** Handles a request. It MUST NOT reject. */
 export type ServeCoap = (from: string, request: ParsedPacket) => CoapResponse | Promise<CoapResponse>;
 
-/** The outcome of sending a confirmable message. */
+/** The outcome of sending a confirmable message. `silent` means that neither an ACK nor a reset has arrived. */
 export type Confirmation = 'acknowledged' | 'reset' | 'silent';
 
 /** The message layer of CoAP (RFC 7252, section 4): acknowledgements, retransmission and duplicates. */

@@ -1,3 +1,7 @@
+/**
+ * Content negotiation for CoAP devices. A device protocol that reads and writes JSON can also serve devices that use
+ * CBOR, and read SenML, because the bodies are converted. Formats are identified by their CoAP Content-Format numbers.
+ */
 import { isRecord } from '../../../../config/field-errors.js';
 import { textToBytes } from '../../../../base/text.js';
 import type { TransportMessage } from '../../api/device.js';
@@ -32,7 +36,10 @@ export function isReadable(contentFormat: number = json): boolean {
   return [text, octets, json].includes(contentFormat) || converted.has(contentFormat);
 }
 
-/** The Content-Format of a response; `undefined` if there is none that the client accepts. */
+/**
+ * Chooses the Content-Format of a response from the request's Accept option. Returns `undefined` if the client accepts
+ * no supported format.
+ */
 export function chooseFormat(accept: number | undefined, { isJson, hasTopic }: BodyKind): number | undefined {
   // Only the author of a non-JSON protocol knows its format, so use whatever the client accepts.
   if (!isJson) return accept ?? octets;

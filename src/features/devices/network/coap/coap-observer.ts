@@ -7,7 +7,9 @@ import { transferPauseMs } from './block-transfers.js';
 import type { Confirmation } from './coap-endpoint.js';
 
 export interface ObserverDeps {
+  /** The queue in which commands wait for their devices. */
   readonly box: CommandBox;
+  /** The observed path. It selects the commands whose topic begins with it. */
   readonly path: string;
   /** Sends a notification. `onFetched` is called with its last block. */
   readonly notify: (command: WaitingCommand, onFetched: () => void) => Promise<Confirmation>;
@@ -15,8 +17,8 @@ export interface ObserverDeps {
 }
 
 /**
- * A device that observes its commands (RFC 7641). Commands are sent one at a time, because a client drops a
- * notification that a newer one has overtaken.
+ * Pushes commands to a CoAP device that observes its command path (RFC 7641), each as one notification. Commands are
+ * sent one at a time, because a client drops a notification that a newer one has overtaken.
  */
 export class CoapObserver implements CommandWatcher {
   readonly #context: ComponentContext;
@@ -56,7 +58,8 @@ export class CoapObserver implements CommandWatcher {
     this.#isBusy = true;
     this.#idle.allow(transferPauseMs);
     let steps = 2;
-    // The acknowledgement and the request for the last block can arrive in either order.
+    // A command is delivered after two steps, which can come in either order: the device acknowledges the notification,
+    // and it fetches the last block.
     const step = (): void => {
       steps -= 1;
       if (steps > 0) return;

@@ -97,6 +97,7 @@ export class CoapService implements DatagramService {
     return found instanceof Promise ? found.then(serve) : serve(found);
   }
 
+  /** Passes a message of a device to the gateway, and converts the outcome to a response. */
   #push(request: Request): CoapResponse | Promise<CoapResponse> {
     const { packet, client, route } = request;
     const { topic } = route;
@@ -149,6 +150,10 @@ export class CoapService implements DatagramService {
     return format === undefined ? undefined : { key, size, format, kind };
   }
 
+  /**
+   * Serves a GET for commands. An Observe option of 0 starts an observation, and 1 cancels it. Without the option, the
+   * response has the oldest waiting command, if any.
+   */
   #poll(request: Request): CoapResponse {
     const { packet, client, route, key, from } = request;
     const { topic: path } = route;
@@ -212,6 +217,10 @@ const [get, put, content] = ['0.01', '0.03', '2.05'];
 const notAcceptable: CoapResponse = { code: '4.06' };
 const notCached = numberOption('Max-Age', 0);
 const noCommand: CoapResponse = { code: content, options: [notCached] };
+/**
+ * The CoAP codes of refusals: Bad Request, Unauthorized, Forbidden and Not Found. Any other refusal is 5.03, Service
+ * Unavailable.
+ */
 const codes: Readonly<Record<string, string>> = {
   'payload-invalid': '4.00',
   'bad-credentials': '4.01',

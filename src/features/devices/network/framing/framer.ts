@@ -4,7 +4,11 @@ import { textToBytes } from '../../../../base/text.js';
 import type { Framing, LengthField } from '../../api/device.js';
 import { ByteWindow, joinBytes } from './byte-window.js';
 
-/** Splits the byte stream of one connection into frames. Between calls it buffers less than one frame. */
+/**
+ * Splits the TCP byte stream of one device into frames, each of which is one message for its protocol. The end of a
+ * frame is given by a fixed size, a delimiter, a length field or a user's function. Between calls it buffers less than
+ * one frame.
+ */
 export class Framer {
   /** The number of bytes that were skipped before the `start` marker of a frame. */
   skippedBytes = 0;
@@ -70,6 +74,10 @@ export class Framer {
     return at;
   }
 
+  /**
+   * Returns the size of the frame at `start`, including its delimiter. Returns `undefined` if more bytes are needed to
+   * know it, and a string for an error.
+   */
   #measure(bytes: Uint8Array, start: number): number | string | undefined {
     const { size, length, measure } = this.#framing;
     if (size !== undefined) return size;

@@ -7,6 +7,10 @@ import type { UnauthenticatedConnection } from '../../../../io/transport/unauthe
 /** Wraps a connection as a Node.js stream, so that `node:http` and `ws` also run on the simulated network. */
 export class ConnectionStream extends Duplex {
   readonly connection: Connection;
+  /**
+   * The connection's entry in the listener's limit on unauthenticated connections. The service releases it after a
+   * login.
+   */
   readonly stranger: UnauthenticatedConnection;
   /** Ends the connection of a client that is too slow. */
   readonly deadline: IdleTimer;

@@ -12,7 +12,10 @@ import type { UnauthenticatedConnection } from '../../../../io/transport/unauthe
 /** Max pipelined requests of one connection that await their responses. */
 export const pipelinedMax = 64;
 
-/** Reads HTTP requests from connections. Its time limits use the node's clock. */
+/**
+ * The HTTP server that the HTTP and WebSocket device listeners share. It opens no socket: they add accepted
+ * connections, and subscribe to the `request` and `upgrade` events of `server`. Its time limits use the node's clock.
+ */
 export class HttpFront {
   readonly server: Server = createServer({ keepAliveTimeout: 0, requireHostHeader: false, maxHeaderSize: 8192 });
   readonly #context: ComponentContext;

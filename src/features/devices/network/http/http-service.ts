@@ -20,6 +20,10 @@ import { ConnectionStream } from './connection-stream.js';
 import { findQuery, HttpFront, pipelinedMax, readCredentials, rejectConnection } from './http-front.js';
 import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 
+/**
+ * An object that is passed along with a message, and in which the gateway leaves the response body or the reason for a
+ * refusal.
+ */
 type ResponseSlot = NonNullable<TransportMessage['response']>;
 
 interface Exchange {

@@ -1,6 +1,6 @@
 import { joinBytes } from '../framing/byte-window.js';
 
-/** One request to a unit. */
+/** One request to a unit, which is one Modbus device on a connection. */
 export interface ModbusRequest {
   /** The transaction id, which only Modbus TCP sends. */
   readonly id: number;
@@ -46,7 +46,10 @@ export const tcpFrames: ModbusFrames = {
 /** Max distance of a late response's transaction id from the current one. */
 const lateAgeMax = 255;
 
-/** Whether the length in a header matches the byte count of a read response. */
+/**
+ * Whether the length in a header matches the byte count of a read response. The bytes begin at the low byte of the
+ * length field.
+ */
 function isReadResponse([length, , code = 0, count = 0]: Uint8Array): boolean {
   return code >= 1 && code <= 4 && length === count + 3;
 }

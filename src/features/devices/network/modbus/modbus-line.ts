@@ -33,8 +33,9 @@ interface OpenRequest extends ModbusRequest {
 }
 
 /**
- * Sends requests and matches their responses on one connection or serial line. The caller must send one request at a
- * time, because many devices cannot handle more.
+ * Sends Modbus requests and matches their responses on one line: a TCP connection or a serial port, shared by several
+ * devices (units) with different unit ids. The caller must send one request at a time, because many devices cannot
+ * handle more.
  */
 export class ModbusLine {
   readonly #clock: Clock;

@@ -2,7 +2,10 @@ import type { DeviceRef } from '../../api/device.js';
 import type { LinePlan } from './modbus-line.js';
 import type { RegisterBlock } from './register-table.js';
 
-/** The units behind one connection. A listener with `units` has one such entry, without a name or a greeting. */
+/**
+ * The Modbus devices (units) behind one connection. A modem dials in to the node and identifies itself by its greeting,
+ * the first bytes that it sends. A listener with the option `units` has one such entry, without a name or a greeting.
+ */
 export interface Modem {
   /** The greeting as it is written in the options. */
   readonly name: string;
@@ -10,7 +13,10 @@ export interface Modem {
   readonly units: readonly { readonly unit: number; readonly device: DeviceRef }[];
 }
 
-/** What is polled, and how often. */
+/**
+ * The validated configuration of a Modbus listener. Every `everyMs`, each unit is polled for all `blocks`. A block is a
+ * range of registers that one request reads.
+ */
 export interface ModbusPlan extends LinePlan {
   readonly modems: readonly Modem[];
   readonly blocks: readonly RegisterBlock[];

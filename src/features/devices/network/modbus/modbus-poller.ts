@@ -1,3 +1,8 @@
+/**
+ * Modbus devices send nothing by themselves, so the node polls them and turns their registers into reports. A unit is
+ * one device on a connection, addressed by its unit id. A block is a range of registers that one request reads. A modem
+ * is a peer that dials in to the node and names itself by its first bytes, the greeting.
+ */
 import { after, type CancelTimer, type MonotonicMs } from '../../../../base/clock.js';
 import { ClusterError } from '../../../../base/errors.js';
 import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
@@ -54,7 +59,10 @@ export class ModbusPoller implements DeviceClient {
   /** The greeting of a modem. It serves as the user name, so that each modem has its own quotas. */
   readonly user: string | undefined;
   readonly takesOver = true;
-  /** False for a modem, whose dead connection must not report units offline that have moved to another node. */
+  /**
+   * Whether the client stands for unrelated devices, and may report them offline at any node. False for a modem, whose
+   * dead connection must not report units offline that have moved to another node.
+   */
   readonly isPooled: boolean;
   readonly allows: DeviceClient['allows'];
   /** The handlers to which the owner of the connection must forward its events. */

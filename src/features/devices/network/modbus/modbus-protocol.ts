@@ -24,7 +24,11 @@ export interface ModbusMessage extends TransportMessage {
 /** Placeholders for the fields that a `ModbusMessage` does not use. */
 export const blankMessage: TransportMessage = { topic: '', payload: emptyBytes, qos: 0, headers: noHeaders };
 
-/** Creates the protocol for a table of registers. It has the commands `read` and `write`. */
+/**
+ * Creates the device protocol of a Modbus listener from its table of registers. It translates the commands `read` and
+ * `write` into Modbus requests, which the poller (`ModbusPoller`) sends. `blockMax` is the max number of registers in
+ * one request.
+ */
 export function createModbusProtocol(registers: readonly Register[], blockMax: number): DeviceProtocol {
   const byName = new Map(registers.map((register) => [register.name, register]));
   return {
@@ -63,6 +67,10 @@ function planRequests(
   return { writes, reads: registersToBlocks(registers, blockMax) };
 }
 
+/**
+ * Returns `[name]` for each property to read, or `[name, value]` for each one to write. Returns `undefined` for any
+ * other command.
+ */
 function findValues(
   { name, input }: DeviceCommand,
   all: readonly string[],

@@ -10,7 +10,11 @@ import { joinBytes } from '../framing/byte-window.js';
 import { greetingBytesMax, type Modem, type ModbusPlan } from './modbus-plan.js';
 import { ModbusPoller } from './modbus-poller.js';
 
-/** Polls the units behind modems that dial in. A modem is identified by its greeting, the first bytes that it sends. */
+/**
+ * Serves Modbus modems, such as cellular ones, which dial in to the node instead of being dialed. A modem is identified
+ * by its greeting, the first bytes that it sends. A `ModbusPoller` then polls the devices (units) behind it over the
+ * same connection.
+ */
 export class ModemService implements ConnectionService {
   readonly clients: Set<ModbusPoller> = new Set();
   readonly #context: ComponentContext;

@@ -18,8 +18,8 @@ export interface Reading {
 type SendRequest = (request: Uint8Array) => Promise<Uint8Array | ModbusFailure>;
 
 /**
- * Reads blocks of one unit. A refused block is bisected until only the registers that the unit does not have still
- * fail.
+ * Reads the properties of one Modbus device (a unit). A block is a range of adjacent registers that one request reads.
+ * A refused block is bisected until only the registers that the unit does not have still fail.
  */
 export async function readBlocks(send: SendRequest, planned: readonly RegisterBlock[]): Promise<Reading> {
   const blocks = [...planned];

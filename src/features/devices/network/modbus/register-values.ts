@@ -18,7 +18,10 @@ export const wordCounts: Readonly<Record<ModbusType, number>> = {
   float64: 4,
 };
 
-/** A validated row of the register table. */
+/**
+ * A validated row of the option `registers`: where one property is in a Modbus device, and how it is encoded. It spans
+ * `count` registers from `address`.
+ */
 export interface Register {
   readonly name: string;
   readonly area: ModbusArea;

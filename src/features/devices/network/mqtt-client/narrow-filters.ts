@@ -1,10 +1,13 @@
 import { filtersOverlap, findTopicError } from '../../../../io/mqtt/machine/topic-filter.js';
 
 /**
- * Generates narrow filters to find the retained messages that a broker has dropped from a large result. MQTT cannot
- * list topics, but topics share levels: the entities of one device contain its id, and different devices have entities
- * of the same name. So each level that occurs in few known topics yields a filter with a small result, and the new
- * topics in that result yield further filters.
+ * Generates narrow topic filters, with which `RetainedReader` finds the retained messages that an external broker has
+ * dropped from the large result of a wide subscription.
+ *
+ * MQTT cannot list topics, but topics share levels. In Home Assistant discovery, for example, all topics of one device
+ * contain its id, and different devices have entities of the same name. So each level that occurs in few known topics
+ * yields a filter with a small result: `homeassistant/sensor/plug1/power/config` yields `homeassistant/+/plug1/#` and
+ * `homeassistant/+/+/power/#`. New topics in that result yield further filters.
  */
 export class NarrowFilters {
   readonly #topics = new Set<string>();

@@ -1,3 +1,8 @@
+/**
+ * Complements `BrokerClient`, the main connection to an external MQTT broker and the owner of this reader. Retained
+ * messages describe the devices and their states, so a device may stay unknown if one is lost. The owner starts the
+ * reader when it has received so many that the broker may have dropped some.
+ */
 import { after, type CancelTimer } from '../../../../base/clock.js';
 import { errorText } from '../../../../base/errors.js';
 import { ClientConnection } from '../../../../io/mqtt/client-connection.js';

@@ -19,9 +19,10 @@ export interface SharedRouteOptions {
 }
 
 /**
- * Routes the messages of a shared subscription by device. A broker delivers each message to an arbitrary member, so a
- * device would move between nodes with every message, and its replies would miss their commands. Each member therefore
- * forwards a message over the bus to the one member that owns its device.
+ * Lets several nodes read an external MQTT broker through one shared subscription (`share`). The broker delivers each
+ * message to an arbitrary node, so a device would move between nodes with every message, and its replies would miss
+ * their commands. The returned handlers therefore wrap those of the gateway. They decode a message just to find its
+ * device, and forward it over the bus to the one node that a by-key group assigns to that device, or to its parent.
  */
 export function createSharedRoute(
   { bus, protocol, share }: SharedRouteOptions,

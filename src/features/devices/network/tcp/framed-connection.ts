@@ -9,12 +9,15 @@ import type { UnauthenticatedConnection } from '../../../../io/transport/unauthe
 export interface FramedOptions {
   readonly framing: Framing;
   readonly user?: string | undefined;
-  /** The slot of an accepted connection among the unauthenticated clients, until it logs in. */
+  /** The entry of an accepted connection in the listener's limit on unauthenticated connections, until it logs in. */
   readonly stranger?: UnauthenticatedConnection;
   readonly onEnd: (end: DisconnectReason) => void;
 }
 
-/** Creates the client for a TCP or TLS connection, whether inbound or outbound. */
+/**
+ * Adapts a device's TCP or TLS connection, inbound or outbound, to the gateway. It splits the byte stream into frames
+ * (messages) as `framing` says, and passes them to the returned client, which the caller must still open.
+ */
 export function frameConnection(
   context: ComponentContext,
   connection: Connection,
