@@ -1,3 +1,9 @@
+/**
+ * Runs a profile: a device protocol written in YAML, whose entries map MQTT topics such as `tele/{device}/STATE` to
+ * reports, events and replies with CEL expressions. The gateway calls it to decode messages into such items, and to
+ * encode commands. A child is a device behind a parent (`via`), such as a lamp behind a Zigbee bridge, and a parent may
+ * publish a list of its children. `changed` is an expression, such as a press counter, that suppresses repeated events.
+ */
 import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../config/field-errors.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
@@ -42,6 +48,7 @@ export class ProfileProtocol implements DeviceProtocol {
   readonly topics: readonly TopicOwner[];
   readonly timedProducts: readonly string[];
   readonly #profile: Profile;
+  /** The filters that devices may subscribe to: those of the command topics, and those in `ignore`. */
   readonly #granted: readonly string[];
   readonly #unknownTopic: DeviceFault;
   /** For each device, the last values of the topic variables that its commands need. */

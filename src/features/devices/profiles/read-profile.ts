@@ -1,3 +1,8 @@
+/**
+ * Validates and compiles a profile: a device protocol written in YAML, which maps MQTT topics and payloads to reports,
+ * events, replies and commands with CEL expressions. `ProfileProtocol` runs the result. Topic variables are the names
+ * in braces, as in `tele/{device}/STATE`, and `via` names the parent that carries a device's messages.
+ */
 import { isRecord } from '../../../config/field-errors.js';
 import { DocumentField } from '../models/document-field.js';
 import { type Expression, ProfileExpressions, type ProfileLanguage } from './profile-expressions.js';
@@ -47,7 +52,10 @@ export interface Profile {
 
 const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
 
-/** Validates and compiles a profile. Throws `invalid-options`. */
+/**
+ * Validates and compiles a parsed profile. `typed` is the same document with each scalar as it was written (`007`, not
+ * 7). Throws `invalid-options`.
+ */
 export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLanguage['warn']): Profile {
   const root = new DocumentField(document, [], typed);
   const {

@@ -2,8 +2,9 @@ import type { Decoded, DeviceClient, DeviceRef } from '../api/device.js';
 import { ClientMemory } from './client-memory.js';
 
 /**
- * Resolves the products of children whose topics contain only an id. For each child whose product was not named, a
- * connection queries the directory once and caches the result.
+ * Resolves the products of child devices, for protocols such as ThingsBoard and JetLinks. A child's messages are
+ * carried by a parent device, and often name only its id, but the cluster identifies a device as `product/id`. If the
+ * parent has not named the product, each connection queries the device directory once and caches the result.
  */
 export class ChildProducts {
   /**
@@ -21,7 +22,10 @@ export class ChildProducts {
     this.#products.set(client, toKey(parent, child.id), child.product);
   }
 
-  /** Calls `read` once the products of these children are resolved, as far as the directory knows them. */
+  /**
+   * Calls `read` once the products of these children are resolved, as far as the directory knows them. If a query is
+   * needed, it returns a `more` item, for which the gateway runs the query and then continues the decoding.
+   */
   resolve(
     client: DeviceClient,
     parent: DeviceRef,

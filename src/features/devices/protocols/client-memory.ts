@@ -3,7 +3,10 @@ import type { DeviceClient } from '../api/device.js';
 
 const entriesMax = 200_000;
 
-/** Per-connection state of a protocol about devices. It is released together with the connection. */
+/**
+ * A bounded map for each client connection, in which a device protocol remembers something about the client's devices
+ * between messages, such as the product of a child. It is garbage-collected together with the connection.
+ */
 export class ClientMemory<T> {
   readonly #clients = new WeakMap<DeviceClient, BoundedMap<string, T>>();
 

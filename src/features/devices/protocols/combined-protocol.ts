@@ -17,8 +17,9 @@ import type {
 import { ClientMemory } from './client-memory.js';
 
 /**
- * Combines several protocols on one listener. The first one that recognises a topic decodes it, and then also encodes
- * the commands of that device.
+ * Combines several device protocols on one listener, such as Tasmota and Zigbee2MQTT on the same broker. The first one
+ * that recognises a topic decodes it. It is remembered for that device, because a command must be encoded in the
+ * protocol that the device speaks.
  */
 export class CombinedProtocol implements DeviceProtocol {
   readonly name: string;
@@ -32,7 +33,10 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly hostState: HostState | undefined;
   readonly listAnnounced: DeviceProtocol['listAnnounced'];
   readonly #protocols: readonly DeviceProtocol[];
-  /** The protocols, with those that implement `yieldsTopic` moved to the end. */
+  /**
+   * The protocols, with those that implement `yieldsTopic` moved to the end. Such a protocol lets the others go first
+   * for topics that could belong to them, as JetLinks does for those without a leading slash.
+   */
   readonly #yieldingLast: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
   /**

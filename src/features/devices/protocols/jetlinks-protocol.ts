@@ -24,8 +24,9 @@ import { findJsonBody, isName, payloadError, valueToPayload } from './payloads.j
 type Body = Readonly<Record<string, unknown>>;
 
 /**
- * The topics and JSON messages of JetLinks' official protocol, below `/{product}/{device}`. The leading slash is
- * optional.
+ * The official device protocol of the IoT platform JetLinks, so that its devices can connect unchanged. Messages are
+ * JSON on topics such as `/{product}/{device}/properties/report`, and the leading slash is optional. A device sends for
+ * a child device behind it by inserting `child/{id}/` after its own name.
  */
 export class JetLinksProtocol implements DeviceProtocol {
   readonly name = 'jetlinks';
@@ -80,7 +81,8 @@ export class JetLinksProtocol implements DeviceProtocol {
     const parsed = parseTopic(filter);
     if (parsed === undefined || parsed.device.product === '+' || !hasCommands(parsed)) return undefined;
     const { device, isBare } = parsed;
-    // A pooled client has no id of its own: each of its requests comes from the device in the path.
+    // A pooled client, such as that of HTTP requests, stands for many devices and has no id of its own. Each of its
+    // requests comes from the device in the path.
     if (device.id !== client.clientId && (client.isPooled !== true || device.id === '+')) return undefined;
     this.#isBare.set(client, orderKeyOf(device), isBare);
     return device;
@@ -160,7 +162,10 @@ function parseTopic(topic: string): ParsedTopic | undefined {
   return { device: { product, id }, child, what, isBare: slash === '' };
 }
 
-/** A child's topic does not name its product, so its device is `*`. */
+/**
+ * Says which device a topic belongs to, for permissions. A child's topic does not name its product, so its device is
+ * `*`.
+ */
 function toOwner(slash: string, what: string): TopicOwner {
   const named = '{product}/{device}';
   return { topic: `${slash}${named}/${what}`, device: what.startsWith('child') ? '*' : named, senders: [named] };

@@ -52,8 +52,9 @@ export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
 }
 
 /**
- * Returns the readable items of a list, followed by one error for the others. The error comes last, so that it does not
- * mask the refusal of a device.
+ * Returns the readable items of a list, followed by one error for the others. A list of items cannot contain an error,
+ * so it is wrapped in a `more` item, which the gateway evaluates later. The error comes last, so that it does not mask
+ * the refusal of a device.
  */
 export function withErrors(
   items: readonly DecodedItem[],

@@ -1,8 +1,13 @@
 import type { Binding } from './discovery.js';
 
 /**
- * The entities of one device. Names and availability depend only on the set of entities, not on the order in which they
- * were announced.
+ * What Home Assistant's MQTT discovery has announced about one device. It derives the names of the device's properties
+ * and commands, and whether the device is online. Both depend only on the set of entities, not on the order in which
+ * they were announced.
+ *
+ * An entity is one function of the device, identified by a platform (its type, such as `sensor` or `switch`) and an
+ * object id (such as `temperature`). A binding is one use of a topic by an entity: for a state, an event, a command or
+ * its availability.
  */
 export class AnnouncedDevice {
   readonly bindings: Set<Binding> = new Set();

@@ -1,3 +1,9 @@
+/**
+ * Parses the messages of Home Assistant's MQTT discovery, in which a device announces its topics as JSON on
+ * `homeassistant/{platform}/…/config`. An entity is one function of a device, identified by a platform (its type, such
+ * as `sensor` or `light`) and an object id. The result is a list of bindings, by which `HomeAssistantProtocol` decodes
+ * states and encodes commands.
+ */
 import { isRecord } from '../../../../config/field-errors.js';
 import { findOwn } from '../../models/document-field.js';
 import { isName } from '../payloads.js';

@@ -9,7 +9,14 @@ import { compileTemplate, type ValueTemplate } from './value-template.js';
 /** The configuration of an entity, with abbreviated keys expanded. */
 export type Config = Readonly<Record<string, unknown>>;
 
-/** Builds the functions that decode and encode the payloads of one entity. */
+/**
+ * Builds the functions that decode and encode the MQTT payloads of one Home Assistant entity, from the configuration in
+ * its discovery message. For a switch, for example, they map `ON` to `true` and back.
+ *
+ * An entity is one function of a device, and its platform is its type, such as `light`. A `part` is one of its
+ * attributes, such as `brightness`, and `undefined` stands for its main state. A decoder returns `undefined` if a
+ * payload has no value for the entity.
+ */
 export class EntityValues {
   /** Errors of templates that could not be compiled. Each disables only its own value or command. */
   readonly errors: string[] = [];
@@ -142,7 +149,8 @@ export class EntityValues {
 
   /**
    * Returns the converter for string states. A numeric string becomes a number, unless that would lose meaningful
-   * digits, as in the version `1.10` and the code `007`.
+   * digits, as in the version `1.10` and the code `007`. `isComputed` means that the string is the result of a
+   * template, and not the payload itself.
    */
   #converterOf(part: string | undefined): (text: string, isComputed: boolean) => unknown {
     const config = this.#config;

@@ -1,3 +1,8 @@
+/**
+ * Home Assistant devices describe themselves in discovery messages (announcements) on `homeassistant/…/config`. Each
+ * announces one or more entities. An entity is one function of a device, such as a sensor or a switch, with its topics
+ * and the templates for their payloads.
+ */
 import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../../config/field-errors.js';
 import { ClusterError, withoutCode } from '../../../../base/errors.js';
@@ -174,6 +179,10 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     return this.#replace(subtopic, next, client, before === undefined && !isRetained);
   }
 
+  /**
+   * Replaces the announcement on a topic, or removes it if `next` is undefined. `isNew` means that the topic had no
+   * announcement and the message is not retained.
+   */
   #replace(subtopic: string, next: Announced | undefined, client: DeviceClient, isNew: boolean): Decoded {
     const before = this.#announced.get(subtopic);
     if ([before, next].some((one) => one !== undefined && !client.allows(toRef(one.device)))) {

@@ -12,9 +12,10 @@ export interface LastPayload {
 const bytesMax = 32 * 1024 * 1024;
 
 /**
- * Caches the last payload of each topic, for entities that are announced after their state. Entries are per client, so
- * that announcing another client's topic reveals nothing. There are two generations: when the young one is full, the
- * old one is discarded.
+ * Caches the last payload of each topic, because a Home Assistant device can publish a state before the discovery
+ * message that says how to decode it. Entries are per client, so that announcing another client's topic reveals
+ * nothing. There are two generations: when the young one is full, the old one is discarded, and those entities have no
+ * value until their next message.
  */
 export class LastPayloads {
   readonly #numbers = new WeakMap<DeviceClient, number>();
@@ -38,7 +39,7 @@ export class LastPayloads {
     if (this.#youngBytes > bytesMax / 2) [this.#old, this.#young, this.#youngBytes] = [this.#young, new Map(), 0];
   }
 
-  /** Returns an id for a client that does not keep the client in memory. */
+  /** Returns a numeric id for a client. Unlike a reference, the id does not keep the client in memory. */
   numberOf(client: DeviceClient): number {
     const number = this.#numbers.get(client) ?? (this.#clients += 1);
     this.#numbers.set(client, number);

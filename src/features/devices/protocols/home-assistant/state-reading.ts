@@ -18,7 +18,14 @@ interface Update {
   connection: number | undefined;
 }
 
-/** Collects the values that entities decode from payloads, as one report per device. */
+/**
+ * Decodes the state messages of Home Assistant devices into reports, events and online states. One payload can serve
+ * many entities (the sensors, switches and so on that discovery has announced), each through a binding that holds its
+ * template.
+ *
+ * The protocol creates an instance for one pass, calls `read` for each binding, and gets one report per device from
+ * `toItems`. `isLive` is false for retained or old cached payloads, whose results are marked as retained.
+ */
 export class StateReading {
   readonly #devices: ReadonlyMap<string, AnnouncedDevice>;
   readonly #isLive: boolean;

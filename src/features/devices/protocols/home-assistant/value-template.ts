@@ -1,3 +1,8 @@
+/**
+ * The entry point of the Jinja interpreter. Home Assistant devices announce templates such as
+ * `{{ value_json.temperature }}`, which extract a value from a payload or build the payload of a command. Work is
+ * counted in steps, and limited by a budget, so that no template can block the node.
+ */
 import { BoundedMap } from '../../../../base/collections/bounded-map.js';
 import { readStatements } from './jinja/statements.js';
 import { splitTemplate } from './jinja/tokens.js';

@@ -21,7 +21,11 @@ export interface KnownMetric extends MetricShape {
   readonly alias?: WireInteger | undefined;
 }
 
-/** The metrics that an edge node or a device has announced. Later messages have only aliases, and no types. */
+/**
+ * The metrics (named values) that a Sparkplug B edge node or device has declared in its birth message, which it sends
+ * when it comes online. Later messages may identify a metric only by its numeric alias, and omit its type, so the
+ * protocol needs the birth to decode data and to encode commands.
+ */
 export class Birth {
   /** Estimated memory of this birth. */
   bytes = 500;
@@ -55,8 +59,9 @@ export class Birth {
   }
 
   /**
-   * Converts metrics to reports: one, plus another for each historical or repeated value. `unknown` counts the metrics
-   * that the birth did not declare and that cannot be decoded without it.
+   * Converts metrics to reports: one, plus another for each historical or repeated value. `sentAt` is the time for
+   * metrics without their own, and `isBirth` means that they come from the birth message itself. `unknown` counts the
+   * metrics that the birth did not declare and that cannot be decoded without it.
    */
   read(
     metrics: readonly WireMessage[],
@@ -96,6 +101,7 @@ export class Birth {
   }
 }
 
+/** The metrics that form one report. `isStored` marks historical values, which the edge node has buffered. */
 interface Group {
   time: number;
   readonly isStored: boolean;

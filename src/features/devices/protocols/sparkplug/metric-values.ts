@@ -1,3 +1,8 @@
+/**
+ * Converts the values of Sparkplug B metrics between Protocol Buffers and plain JavaScript values. A metric is one
+ * named value of a device. A template is a metric with members, like a struct, and a data set is a table. A birth is
+ * the message in which a device declares its metrics and their types.
+ */
 import { isBytes } from '../../../../base/data.js';
 import { ClusterError } from '../../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../../base/text.js';
@@ -214,6 +219,10 @@ function readArray(bytes: Uint8Array, type: number): readonly unknown[] {
   });
 }
 
+/**
+ * Decodes a data set into one object per row. Its fields are the column names (2), their types (3) and the rows (4).
+ * Field 1 of a row has the cells.
+ */
 function readDataSet(dataSet: WireMessage): readonly unknown[] {
   // Truncate the column names. Each row repeats them, so long ones would multiply the size of the result.
   const columns = Array.from(dataSet.strings(2), (name) => name.slice(0, 128));

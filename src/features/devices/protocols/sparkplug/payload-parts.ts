@@ -1,3 +1,8 @@
+/**
+ * Decodes a large Sparkplug B payload in steps, so that it does not block the event loop. A part is the batch of
+ * metrics of one step. Between steps the protocol returns a `more` item, at which the gateway yields before it calls
+ * `read` to continue.
+ */
 import { unzipSync } from 'node:zlib';
 import { ClusterError, readField, withoutCode } from '../../../../base/errors.js';
 import type { Decoded, DecodedItem, DeviceRef } from '../../api/device.js';

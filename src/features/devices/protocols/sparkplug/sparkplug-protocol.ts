@@ -1,3 +1,8 @@
+/**
+ * Sparkplug B is an MQTT standard for industrial devices. An edge node is an MQTT client that publishes metrics (named
+ * values) for itself and for the devices behind it. It is unrelated to the edges of scalebus. Message types begin with
+ * N for the edge node and with D for a device, as in NBIRTH, DDATA and NDEATH.
+ */
 import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../../config/field-errors.js';
 import { ClusterError, readField } from '../../../../base/errors.js';

@@ -1,3 +1,8 @@
+/**
+ * Firmware updates for ThingsBoard devices. A device learns of an update from its shared attributes, the values that
+ * the server sets for it, and then requests the file in chunks. Each request is decoded into a `more` item: the gateway
+ * fetches what `needs` describes, and `read` builds the response. A chunk size of 0 means the whole file.
+ */
 import { bytesToText, textToBytes } from '../../../../base/text.js';
 import { readField } from '../../../../base/errors.js';
 import type { FirmwareMetadata } from '../../api/service-requests.js';

@@ -20,7 +20,10 @@ export function respondWith(topic: string, value: unknown): DecodedItem {
 const childrenMax = 1000;
 const namesRule = `a message of a gateway names up to ${childrenMax} devices, with 1 to 128 characters each`;
 
-/** Decodes the gateway API of ThingsBoard, whose payloads name the child devices. */
+/**
+ * Decodes the gateway API of ThingsBoard (`v1/gateway/…`). A gateway here is a device, passed as `via`, that connects
+ * other devices (its children) and names them in its payloads. It is not the gateway component of a node.
+ */
 export class GatewayMessages {
   readonly #children: ChildProducts;
 
@@ -56,6 +59,7 @@ export class GatewayMessages {
   }
 }
 
+/** Decodes the part of a payload that belongs to one child. Returns `undefined` if it is malformed. */
 type Read<Value> = (origin: DeviceOrigin, value: Value) => readonly DecodedItem[] | undefined;
 
 /** Readers of the topics whose payload names one child in its `device` field. */
@@ -81,7 +85,11 @@ function readReply(origin: DeviceOrigin, { id, data }: Body): readonly DecodedIt
   return [{ kind: 'reply', ...origin, commandId: String(id), success: true, output: data }];
 }
 
-/** Older gateways send `key` or `keys`, and `client` as a boolean. Newer ones send the lists `client` and `shared`. */
+/**
+ * Decodes a request for the attributes of a child. Client attributes are the latest values that the child has reported,
+ * and shared attributes are those that the server sets. Older gateways send `key` or `keys`, and `client` as a boolean.
+ * Newer ones send the lists `client` and `shared`. An undefined list of keys selects all attributes.
+ */
 function readRequest(origin: DeviceOrigin, { id, key, keys, client, shared }: Body): readonly DecodedItem[] {
   const named = typeof key === 'string' ? [key] : findKeys(keys);
   const clientKeys = client === true ? named : (findKeys(client) ?? []);

@@ -9,7 +9,12 @@ import { findLooseJson } from './thingsboard-payloads.js';
 /** Maximum size of a provisioning request. It is small, because unauthenticated clients send it. */
 const requestBytesMax = 8192;
 
-/** Decodes a request for an access token. The key identifies the product. */
+/**
+ * Decodes a ThingsBoard provisioning request, in which a new device exchanges the key and secret of its product for an
+ * access token of its own. The key identifies the product. The result is a `more` item: the gateway calls the
+ * provisioning service, and `read` builds the response. The device in it is a placeholder, because the real one is not
+ * known yet.
+ */
 export function decodeProvision(payload: Uint8Array): Decoded {
   const body = payload.length > requestBytesMax ? undefined : findLooseJson(payload);
   if (!isRecord(body)) {

@@ -1,3 +1,9 @@
+/**
+ * The expressions of the Jinja interpreter, which runs the untrusted templates that Home Assistant devices announce.
+ * Each expression becomes a closure (`Compute`) over a `Run`, the state of one evaluation. Every operation charges its
+ * work to the run's step budget, which throws when it is exhausted. `undefined` is the missing value, such as an absent
+ * field of the payload.
+ */
 import { describeGiven } from '../../../../../base/option-checks.js';
 import { findOwn } from '../../../models/document-field.js';
 import { formatWithPercent } from './formats.js';
@@ -250,6 +256,10 @@ function find<Found>(known: Readonly<Record<string, Found>>, name: string, kind:
   return found;
 }
 
+/**
+ * The result of an `if` without `else`. It is counted, so that it is not mistaken for a field that the payload does not
+ * have.
+ */
 function omit(run: Run): undefined {
   run.omittedCount += 1;
   return undefined;

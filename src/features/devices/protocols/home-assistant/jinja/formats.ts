@@ -1,3 +1,7 @@
+/**
+ * Python's string and time formatting, for the Jinja templates of Home Assistant devices. `run.chargeFor` counts the
+ * output against the template's work budget, and returns its argument.
+ */
 import { timeToText } from '../../../../../base/date-text.js';
 import { failure, type Run, toNumber, toText } from './values.js';
 
@@ -39,6 +43,7 @@ export function timeToValue(timeMs: number): string | undefined {
   return timeMs >= 0 && timeMs < 253_402_300_800_000 ? timeToText(timeMs).replace(/(?:\.000)?Z$/, '+00:00') : undefined;
 }
 
+/** The start and end offsets of each `strftime` field in an ISO 8601 string. */
 const places: Readonly<Record<string, readonly [number, number]>> = {
   Y: [0, 4],
   y: [2, 4],

@@ -1,6 +1,8 @@
 /**
- * The built-in filters, methods, functions and tests of the Jinja interpreter. Templates are untrusted, so a built-in
- * whose work exceeds one pass over its arguments must charge for it with `run.charge`.
+ * The built-in filters, methods, functions and tests of the Jinja interpreter, which runs the templates that Home
+ * Assistant devices announce. Templates are untrusted, so each evaluation (`run`) has a budget of steps. A built-in
+ * whose work exceeds one pass over its arguments must deduct it with `run.charge`. `undefined` is the missing value,
+ * which most built-ins pass on.
  */
 import { findNumber } from '../../../../../config/read-leaf.js';
 import { isLongInteger } from '../../../../../base/parse-json.js';
@@ -36,12 +38,14 @@ export interface Call {
 /** A filter, a method or a function. For a function, `value` is its first argument. */
 export type Callable = (value: unknown, call: Call) => unknown;
 
+/** Returns an argument that may be given by position (`at`) or by name. */
 function argument({ list, named }: Call, at: number, name: string): unknown {
   return at < list.length ? list[at] : findOwn(named, name);
 }
 
 const orDefault = (value: unknown, call: Call, at = 0): unknown => value ?? argument(call, at, 'default');
 
+/** Makes a built-in from a function on strings. A missing value stays missing. */
 function ofText(run: (text: string, call: Call) => unknown): Callable {
   return (value, call) => (value === undefined ? undefined : run(toText(value), call));
 }
@@ -181,7 +185,10 @@ function replaceMatches(text: string, call: Call): string {
   return result + text.slice(at);
 }
 
-/** Implements `select`, `reject`, `selectattr` and `rejectattr`. */
+/**
+ * Implements `select`, `reject`, `selectattr` and `rejectattr`. `isSelected` keeps the items that pass the test, and
+ * `hasAttribute` tests a field of each item instead of the item.
+ */
 function choose(isSelected: boolean, hasAttribute: boolean): Callable {
   return ofList((items, { run, list }) => {
     const [name, other] = hasAttribute ? list.slice(1) : list;
@@ -206,6 +213,7 @@ function map(items: readonly unknown[], { run, list: [name, ...list], named }: C
   );
 }
 
+/** Implements `max` (`sign` 1) and `min` (`sign` -1). */
 function extreme(sign: number): Callable {
   return (value, call) => {
     const items = call.list.length > 0 ? [value, ...call.list] : Array.isArray(value) ? value : [];

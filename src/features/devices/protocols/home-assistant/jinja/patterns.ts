@@ -1,3 +1,8 @@
+/**
+ * Regular expressions for the `regex_*` filters in the untrusted Jinja templates of Home Assistant devices. The cost of
+ * compiling and matching is charged to `run`, the template's evaluation, which throws when its step budget is
+ * exhausted.
+ */
 import { BoundedMap } from '../../../../../base/collections/bounded-map.js';
 import { type LinearPattern, toLinearPattern } from '../../../../../expression/patterns.js';
 import { failure, type Run, toText } from './values.js';

@@ -1,3 +1,8 @@
+/**
+ * Compiles the statements (`if`, `for`, `set`, `break`, `continue`) and outputs of a Home Assistant Jinja template into
+ * closures. A part is literal text or the tokens of one tag. A `Run` is the state of one evaluation: its variables, and
+ * the step budget to which all work is charged.
+ */
 import { hasFields } from '../../../../../base/value-paths.js';
 import { ExpressionReader, holds } from './expression.js';
 import type { Part, Tokens } from './tokens.js';

@@ -1,3 +1,4 @@
+/** The tokenizer for the Jinja templates that Home Assistant devices announce. */
 import { describeGiven } from '../../../../../base/option-checks.js';
 import { unsupported } from './values.js';
 

@@ -1,3 +1,8 @@
+/**
+ * The runtime of the Jinja interpreter for the templates that Home Assistant devices announce: the state of an
+ * evaluation, and Python's conversions and operators on JSON values. Templates are untrusted, so their work is counted
+ * in steps and limited by a budget.
+ */
 import { findNumber } from '../../../../../config/read-leaf.js';
 import { ClusterError } from '../../../../../base/errors.js';
 import { isLongInteger } from '../../../../../base/parse-json.js';
