@@ -12,7 +12,10 @@ import { TopicTemplate } from './topic-template.js';
 
 type ExpressionName = Exclude<keyof typeof topicFields.shape, 'topic'>;
 
-/** A compiled entry of `topics`, which decodes the messages of one topic. */
+/**
+ * A compiled entry of `topics`, which decodes the messages of one topic. Its `reply` returns the id of the command that
+ * a message replies to, `undefined` for `reply: next`, or `null` if the message is no reply.
+ */
 export interface TopicEntry extends Readonly<Partial<Record<ExpressionName, Expression | undefined>>> {
   readonly topic: TopicTemplate;
   /** The entry produces nothing, and only prevents later entries from matching the topic. */

@@ -12,8 +12,9 @@ import type { RotatedSecret } from '../api/rotations.js';
 const manualAdvice = 'change secret, oldSecret and oldSecretUntil in its file, and apply that';
 
 /**
- * Commits the resource of a product with a new secret, and with its current one as `oldSecret`. Rejects with
- * `not-found`, `conflict`, or the errors of `apply`.
+ * Rotates the provisioning secret of a product, which new devices present to get secrets of their own. It rewrites the
+ * product's document (its resource) in the registry with the new secret, and keeps the current one as `oldSecret` until
+ * `oldUntilMs`. Rejects with `not-found`, `conflict`, or the errors of `apply`.
  */
 export async function writeProductSecret(node: HostNode, name: string, rotated: RotatedSecret): Promise<void> {
   const id = `product/${name}`;

@@ -35,8 +35,12 @@ export interface KeyRequest {
 }
 
 /**
- * Issues a secret of its own to a device that presents the secret of its product. See
- * docs/decisions/0084-provisioning.md.
+ * Provisioning: issues a secret of its own to a device that presents the secret of its product, so that a fleet can
+ * ship with identical firmware.
+ *
+ * There are two ways. With `logIn`, the device uses the product secret as its password, and gets a short-lived login
+ * that can only request a secret (`enrol`). With `admitByKey`, one ThingsBoard message has both the product's key and
+ * its secret. Wrong secrets count as guesses, which are rate-limited. See docs/decisions/0084-provisioning.md.
  */
 export class Provisioner {
   readonly #node: HostNode;

@@ -12,8 +12,9 @@ import { provisioningFields } from './provisioning-fields.js';
 const byModel = new WeakMap<ProductModel, Provisioning>();
 
 /**
- * Reads the `provisioning` field of a product. Without `variables`, only the names of the variables are checked. Throws
- * `invalid-options`.
+ * Reads the `provisioning` field of a product, which lets new devices exchange the product's secret for their own, and
+ * stores the result for `findProvisioning`. The secrets may refer to environment variables. Without `variables`, only
+ * the names of those are checked. Throws `invalid-options`.
  */
 export function readProvisioning(field: DocumentField, model: ProductModel, variables: Variables | undefined): void {
   if (field.value === undefined) return;

@@ -1,3 +1,7 @@
+/**
+ * Rotation replaces a secret with a new one. The old secret stays valid for an overlap, one day by default, so that
+ * devices have time to switch.
+ */
 import { fields } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -14,7 +18,10 @@ const defaultOverlapMs = 86_400_000;
 /** Maximum length of a secret. A directory entry must hold several old secrets within 16 KiB. */
 const secretLengthMax = 1024;
 
-/** Implements `SecretRotations.rotate`. */
+/**
+ * Rotates one secret of a device, by default its `password`. Returns the new secret, and the time at which the old one
+ * expires.
+ */
 export async function rotateDevice(
   node: HostNode,
   changes: SecretChanges,
@@ -30,7 +37,7 @@ export async function rotateDevice(
   return { secret, oldUntilMs: await changes.rotate(toName(device), name, secret, overlapMs) };
 }
 
-/** Implements `SecretRotations.rotateProduct`. */
+/** Rotates the provisioning secret of a product, which new devices present to get secrets of their own. */
 export async function rotateProduct(
   node: HostNode,
   changes: SecretChanges,

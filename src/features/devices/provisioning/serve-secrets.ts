@@ -6,7 +6,11 @@ import { checkFilter } from '../directory/device-lists.js';
 import type { NodeDevices } from '../directory/node-devices.js';
 import { secretsContract } from './secret-operations.js';
 
-/** Serves the rotation operations, and revokes this node's logins with an old secret when that secret expires. */
+/**
+ * Registers the RPC service that rotates the secrets of devices and products. After a rotation, the old secret stays
+ * valid for an overlap. When that ends, this node revokes the device's logins that used it, and spares those with a
+ * newer secret.
+ */
 export function serveSecrets(node: HostNode, devices: NodeDevices): void {
   devices.host.overlaps.onEnd = ({ device, sinceMs }) =>
     deviceRevocationsOf(node).revoke(device, {

@@ -18,8 +18,9 @@ export interface SessionTableOptions {
 }
 
 /**
- * In-memory table of the devices that are connected to this node. It is indexed by device, and by client for cleanup on
- * disconnect.
+ * In-memory table of the devices that are connected to this node. A session binds a device to the one client (usually a
+ * connection) through which it gets its commands, and a client can have many. Opening a session for a device replaces
+ * its previous one. Gateways look sessions up by device, and by client for cleanup on disconnect.
  */
 export class SessionTable implements Sessions {
   readonly #sessionsMax: number;

@@ -31,7 +31,11 @@ export interface DriverContext extends SimulationDeps {
   onConnections(change: 1 | -1): void;
 }
 
-/** Performs the I/O for the `DeviceMachine` of one simulated device: its timer, its connection and its downloads. */
+/**
+ * Performs the I/O of one device that `simulateDevices` simulates: its timer, its MQTT connection (the link) and its
+ * firmware downloads. `DeviceMachine` makes all decisions. The driver carries out the effects that it requests, and
+ * feeds the results back to it.
+ */
 export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
   readonly machine: DeviceMachine;
   readonly traits: DeviceTraits;
@@ -95,6 +99,9 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
     this.#link?.subscribe([filter]);
   }
 
+  /**
+   * Queues a message. If `mark` is given, it is passed to `machine.confirmed` when the broker acknowledges the message.
+   */
   publish(topic: string, json: string, qos: 0 | 1, mark?: object): void {
     this.#link?.publish(topic, json, qos, mark);
   }

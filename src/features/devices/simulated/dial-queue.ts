@@ -14,7 +14,10 @@ const connectingMax = 256;
 /** Burst size of the rate limit, expressed as the time that it takes to refill. */
 const burstMs = 50;
 
-/** Limits the rate at which devices connect, and slows down further if the broker does not keep up. */
+/**
+ * Limits the rate at which simulated devices connect to the broker. It also caps the concurrent attempts, so it slows
+ * down further if the broker does not keep up.
+ */
 export class DialQueue {
   readonly #clock: Clock;
   readonly #rate: RateLimit;

@@ -16,7 +16,10 @@ export interface Download {
 /** A download is aborted if a whole period of this length passes without a byte. */
 const idleTimeoutMs = 30_000;
 
-/** Runs the HTTP downloads of all devices. Each needs a file descriptor, so downloads above `runningMax` are queued. */
+/**
+ * Runs the HTTP firmware downloads of all simulated devices. Each needs a file descriptor, so downloads above
+ * `runningMax` are queued.
+ */
 export class HttpDownloads {
   readonly #clock: Clock;
   readonly #tls: ConnectTls;

@@ -24,7 +24,10 @@ const downloadsMax = 200;
 const dialTimeoutMs = 10_000;
 const levelRule = 'with 1 to 64 characters, and without / + #';
 
-/** Implements `simulateDevices`. */
+/**
+ * Implements `simulateDevices`, which runs virtual MQTT devices of one product against a broker. It validates the
+ * options, checks that the process may open a socket for each device, and starts them.
+ */
 export async function startSimulation(options: SimulationOptions): Promise<DeviceSimulation> {
   const settings = read(simulationFields, options, { of: 'simulateDevices' });
   const product = typeof settings.product === 'string' ? await readOneProduct(settings.product) : settings.product;

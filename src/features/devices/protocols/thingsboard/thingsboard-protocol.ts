@@ -32,8 +32,10 @@ import {
 } from './thingsboard-topics.js';
 
 /**
- * The device API and the gateway API of ThingsBoard, with JSON payloads. All devices use the same topics, so the user
- * name of a client identifies its device.
+ * The protocol of the IoT platform ThingsBoard, with JSON payloads, so that its devices can connect unchanged. It
+ * covers the device API, and the gateway API by which a device sends for others behind it. Telemetry and client
+ * attributes become reports. The command `write` is sent as shared attributes, and other commands as RPC requests. All
+ * devices use the same topics, so the user name of a client identifies its device.
  */
 export class ThingsBoardProtocol implements DeviceProtocol {
   readonly name = 'thingsboard';
@@ -46,8 +48,8 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   readonly #gateways: GatewayMessages;
   readonly #firmware = new FirmwareMessages();
   /**
-   * Topic form (long or short) in which each client subscribed to each kind of message. Messages to the client use that
-   * form.
+   * Topic form in which each client subscribed to each kind of message: long (`v1/devices/me/attributes`) or short
+   * (`v2/a`). Messages to the client use that form.
    */
   readonly #forms = new WeakMap<DeviceClient, Partial<Record<keyof TopicForm, TopicForm>>>();
 

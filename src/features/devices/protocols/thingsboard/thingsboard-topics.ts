@@ -3,7 +3,8 @@ import type { DeviceRequest, RequestRoute } from '../../api/device.js';
 import { downloadTopic } from './firmware-messages.js';
 
 /**
- * The topics of one form (long or short) of the device API. The request id is appended to those that end with a slash.
+ * The MQTT topics of ThingsBoard's device API in one of its forms: long, as in `v1/devices/me/telemetry`, or short, as
+ * in `v2/t`. The request id is appended to those that end with a slash.
  */
 export interface TopicForm {
   readonly telemetry: string;

@@ -1,3 +1,8 @@
+/**
+ * The behavior of a device that `simulateDevices` simulates, without any I/O. In provisioning, a device without a
+ * password logs in with the shared secret of its product to get one. An order is the `firmware` command that tells it
+ * to update.
+ */
 import { readField } from '../../../../base/errors.js';
 import { toJson } from '../../../../base/plain-json.js';
 import { drawUnit, type Random } from '../../../../base/random.js';

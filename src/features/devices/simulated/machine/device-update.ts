@@ -41,12 +41,14 @@ export function findOrder(input: unknown): FirmwareOrder | undefined {
 const orderFields = ['id', 'title', 'version', 'size', 'sha256', 'url', 'ticket'];
 
 /**
- * One firmware update of a simulated device: it downloads the file, verifies its hash and installs it. `DeviceMachine`
- * calls `tick` at `nextMs`.
+ * One firmware update of a simulated device: it downloads the file, verifies its hash and installs it. The order is the
+ * command that starts the update. It names the version, size and hash, and has a URL for HTTP or a signed `ticket` with
+ * which chunks are requested over MQTT. `DeviceMachine` calls `tick` at `nextMs`.
  */
 export class DeviceUpdate {
   /** The order. It is mutable, because a repeated order may carry a newer URL and `ticket`. */
   order: FirmwareOrder;
+  /** When the current backoff, chunk timeout or installation ends. `Infinity` if no timer is needed. */
   nextMs = Infinity;
   readonly #plan: DevicePlan;
   readonly #random: Random;
