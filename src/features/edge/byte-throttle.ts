@@ -3,8 +3,9 @@ import { RateLimit } from '../../base/time/rate-limit.js';
 import { sleep } from '../../base/time/waiting.js';
 
 /**
- * Limits the bytes per second of all senders that share it. A chunk larger than one second's budget is sent whole, and
- * delays the following ones.
+ * Limits the bandwidth with which an edge (a remote node or cluster) sends the records of its streams to its hub. All
+ * senders that share it together stay within `bytesPerSecond`. A chunk larger than one second's budget is sent whole,
+ * and delays the following ones.
  */
 export class ByteThrottle {
   readonly #clock: Clock;

@@ -10,7 +10,8 @@ const failoverMs = 3000;
 const retryIntervalMs = 50;
 
 /**
- * Forwards an idempotent request of an edge to the leader of a stream. It retries through a failover, a lost link or an
+ * Runs on a hub, the cluster that collects the streams of remote edges. An edge connects to any hub node, so this
+ * forwards its idempotent request to the leader of the stream. It retries through a failover, a lost link or an
  * overload, because an error closes the edge's channel: the edge would back off, request its position and resend its
  * records.
  */
@@ -30,6 +31,9 @@ export function callLeader<T>(
   return retry(clock, plan, () => request(streams.hostOf(stream)));
 }
 
+/**
+ * `unknown` means that the request may or may not have run, so an idempotent one is retried. `final` is not retried.
+ */
 function classify(error: unknown): FailureClass {
   return isFailover(error) || isOverload(error) ? 'unknown' : 'final';
 }

@@ -27,8 +27,10 @@ interface RegisteredService {
 }
 
 /**
- * One side of the link that carries calls between an edge and its hub. Each side exposes the services of the other to
- * its own cluster.
+ * Lets an edge (a remote node or cluster) and its hub call each other's services. Each side runs one instance. It sends
+ * the other side the list of services that it may call, and registers that side's services as proxies in its own
+ * cluster. `MadeCalls` tracks the outgoing calls, and `ServedCalls` runs the incoming ones. The hub checks both
+ * directions against the permissions of the edge's account (its principal).
  */
 export class CallLink {
   readonly #parts: CallLinkParts;
@@ -88,6 +90,10 @@ export class CallLink {
     this.#served.stop();
   }
 
+  /**
+   * Whether the other side may call this service here (`call`), or provide it to this cluster (`serve`). An edge allows
+   * everything except system services.
+   */
   #mayCross(permission: 'call' | 'serve', service: string): boolean {
     return this.#parts.principal?.allows(permission, service) ?? !isSystemService(service);
   }

@@ -1,7 +1,11 @@
 import type { ServiceDescription } from '../../cluster/rpc/api.js';
 import type { Refusal } from './refusal.js';
 
-/** A message of the protocol that carries calls over an edge link. */
+/**
+ * A message of the protocol by which an edge (a remote node or cluster) and its hub call each other's services over one
+ * channel. `id` identifies the call. A call ends with one `answer`, with `item` messages followed by `end`, or with a
+ * `Refusal`, which carries an error.
+ */
 export type CallMessage =
   /** The full list of this side's services that the other side may call. It is resent after each change. */
   | { readonly kind: 'services'; readonly services: readonly ServiceDescription[] }

@@ -1,3 +1,8 @@
+/**
+ * Sends and receives the messages of the long-lived channels between an edge (a remote node or cluster) and its hub.
+ * These helpers replace an async generator and `for await`, both of which would keep the last, possibly large message
+ * in memory while the channel is idle.
+ */
 import { CreditedQueue } from '../../cluster/rpc/credited-queue.js';
 import type { PushQueue } from '../../base/collections/push-queue.js';
 

@@ -37,8 +37,10 @@ interface Collection {
 const hubChunksAhead = 16;
 
 /**
- * Runs a `Follower` for each source that a stream on this node collects from, in this cluster or at the hub. Sources on
- * edges are not handled here, because edges push their records.
+ * A stream can collect, which means continuously copy, the records of other streams that it names as its sources. This
+ * class runs one `Follower`, which does the copying, for each source of each stream on this node. A source is in this
+ * cluster or, if this cluster is an edge, at its hub. Sources on edges are not handled here, because edges push their
+ * records.
  */
 export class Collections {
   readonly #parts: CollectionsParts;
@@ -82,6 +84,10 @@ export class Collections {
     }
   }
 
+  /**
+   * Lists the sources of all local streams. `log` is the id of the target's log, so a stream that is created anew gets
+   * new followers. An `edge` of `undefined` selects the sources in this cluster.
+   */
   #collections(): readonly (Collection & { readonly log: string })[] {
     const { local } = this.#parts;
     return [...local.names()].flatMap((target) => {
@@ -107,7 +113,10 @@ export class Collections {
     return new Follower({ source, target, local, clock, logger, concerns });
   }
 
-  /** Checks for cycles again, because another leader may have defined the other half of one meanwhile. */
+  /**
+   * Checks that no records would flow in a cycle of streams. The check is repeated here, because another leader may
+   * have defined the other half of a cycle meanwhile.
+   */
   async #checkPath(target: string): Promise<void> {
     await this.#parts.paths.check(target, this.#parts.local.definitionOf(target));
   }

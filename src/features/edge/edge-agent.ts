@@ -1,3 +1,9 @@
+/**
+ * An edge is a node or cluster at a remote site. It records streams locally, also while it is offline, and its hub, the
+ * central cluster, collects (copies) them into streams of its own. A transfer (`Upstream`) sends one local stream to
+ * one stream of the hub. Its position is the first record that the hub does not have yet, and it holds the records from
+ * there on, so that retention cannot delete them.
+ */
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Random } from '../../base/random.js';
@@ -85,6 +91,7 @@ export class EdgeAgent {
   #cancelMetrics: CancelTimer = () => undefined;
   #cancelDecision: CancelTimer = () => undefined;
   readonly #metrics: EdgeMetrics;
+  /** Reports an error of the connection that only an operator can fix. */
   readonly #stoppage: Stoppage;
   /** Wall-clock time since which the hub has been unreachable, or `undefined` while it responds. */
   #unreachableSinceMs: number | undefined;

@@ -1,3 +1,8 @@
+/**
+ * Connects the RPC system of a node to the channel on which an edge (a remote node or cluster) and its hub call each
+ * other's services. `CallLink` speaks the protocol. This file runs it for the lifetime of a channel, and registers each
+ * service of the other side as a local proxy.
+ */
 import { call, defineService, oneWay, type MethodDefinition, stream } from '../../cluster/rpc/contract.js';
 import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import type { CallContext, ServiceClient } from '../../cluster/rpc/service-types.js';
@@ -105,6 +110,10 @@ function toDefinition({ kind, idempotent, raw }: MethodDescription): ForwardedMe
   return kind === 'one-way' ? oneWay<unknown>({ idempotent, raw }) : undefined;
 }
 
+/**
+ * Converts a local call for the other side. A header lists the edges whose links the call has crossed, so that it
+ * cannot loop.
+ */
 function toEdgeCall(edge: string, input: unknown, context: CallContext): EdgeCall {
   const { service, method, headers } = context;
   const crossed = headers[viaHeader]?.split(' ') ?? [];

@@ -1,3 +1,11 @@
+/**
+ * The RPC contracts between an edge (a node or cluster at a remote site) and its hub, the central cluster.
+ *
+ * To send a stream, the edge calls `plan` to learn which streams the hub collects, `position` to learn where to resume,
+ * and `send`. To copy a stream of the hub, it calls `find`, `follow` and `followed`. `feeding` lists the sources of a
+ * stream, so that cycles can be detected. The channels `live`, `calls` and `devices` carry bus events, service calls
+ * and device states.
+ */
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { LogGeneration } from '../../state/streams/api/engine.js';
 import type { ValuesRequest } from '../devices/api/edge-states.js';
@@ -28,7 +36,10 @@ export interface NamedStream {
 export interface FoundLog {
   readonly log: string;
   readonly next: number;
-  /** Generations of the log, oldest first. Nodes of an earlier release omit them. */
+  /**
+   * Generations of the log, oldest first. A generation is the records that were appended during one opening of the log.
+   * Nodes of an earlier release omit them.
+   */
   readonly lives?: readonly LogGeneration[];
 }
 
@@ -47,8 +58,9 @@ export interface FollowedPosition extends NamedStream {
 }
 
 /**
- * Device requests that an edge forwards to its hub. `device` is the device's name at the edge. The response is `null`
- * if the hub has nothing for that device, or the edge has no permission for it.
+ * Device requests that an edge forwards to its hub, for desired values (`wanted`) and for a pending firmware update.
+ * `device` is the device's name at the edge. The response is `null` if the hub has nothing for that device, or the edge
+ * has no permission for it.
  */
 const deviceRequests = {
   wanted: call<{ readonly device: string }, Awaited<ReturnType<DeviceServices['wanted']>> | null>({ idempotent: true }),

@@ -21,7 +21,10 @@ export const edgeMetrics = {
 
 const perStreamMetrics = [edgeMetrics.waiting, edgeMetrics.waitingBytes, edgeMetrics.oldest];
 
-/** Publishes the lag of the hub, for each local stream and the hub stream that collects it. */
+/**
+ * Runs on an edge, a remote node that sends its streams to a central hub. Publishes how far the hub lags behind, for
+ * each pair of a local stream and the hub stream (`target`) that stores its records.
+ */
 export class EdgeMetrics {
   readonly #metrics: Metrics;
   readonly #away: Gauge;

@@ -1,3 +1,8 @@
+/**
+ * The hub's side of the edge protocol. An edge is a node or cluster at a remote site, and logs in to the hub, the
+ * central cluster, with an account. A stream of the hub collects from an edge if it names a stream of that edge as a
+ * source. In the other direction, an edge follows a stream of the hub by copying it.
+ */
 import { singleAttempt } from '../../cluster/rpc/machine/retry-policy.js';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { tableLimits } from '../../cluster/table/machine/table-limits.js';
@@ -169,8 +174,9 @@ function followHandlers(
 }
 
 /**
- * Implements `cutOff`. Fails as soon as this node begins to stop. A hub without a registry is never cut off: it has no
- * strict streams, so each node can store records on its own.
+ * Implements `cutOff`, which yields whether this node has lost its registry, so that an edge can move to another hub
+ * node. Fails as soon as this node begins to stop. A hub without a registry is never cut off: it has no strict streams,
+ * so each node can store records on its own.
  */
 async function* watchCutOff(
   { isPresent, state$ }: Pick<Registry, 'state$'> & { readonly isPresent: boolean },
@@ -217,7 +223,10 @@ function requireFollow(edge: Principal, stream: string): void {
   throw new ClusterError('unauthorized', `edge ${edge.name} may not follow stream ${stream} of its hub: ${advice}`);
 }
 
-/** Fetches the log id, next sequence and generations of a stream from its leader. */
+/**
+ * Fetches the log id, next sequence and generations of a stream from its leader. A generation is the records that were
+ * appended during one opening of the log.
+ */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
   const { id: log, next, definition, lives } = await streams.hostOf(stream).sourceInfo(stream, singleAttempt);
   // Without generations (`lives`), records that a merge moves would be skipped.

@@ -1,3 +1,9 @@
+/**
+ * The local side of sending streams from an edge (a remote node) to its hub. Retention must not delete records that the
+ * hub still needs, even while the hub is unreachable or after a restart. The edge therefore offers its streams, and
+ * persists the hub's plan: which of them it collects, and how far it has stored them. A hold protects the records of a
+ * log from a given sequence on. A transfer sends one stream to one stream of the hub.
+ */
 import { isFileStream } from '../../cluster/access/system-names.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type { Unlisten } from '../../base/listeners.js';

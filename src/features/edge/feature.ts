@@ -6,7 +6,10 @@ import { serviceOverrides } from '../devices/api/device-services.js';
 import { devices } from '../devices/feature.js';
 import type { EdgeHostOptions } from './start.js';
 
-/** Edges, which send their streams to a hub, and the hub's side of that. */
+/**
+ * The edge feature, with both of its sides. An edge is a node or cluster at a remote site, which records streams
+ * locally and sends them to its hub, the central cluster, whenever that is reachable.
+ */
 export const edge = defineFeature({
   name: 'edge',
   uses: [registry, streams, devices],

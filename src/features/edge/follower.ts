@@ -1,3 +1,9 @@
+/**
+ * Lets a stream (the target) collect the records of another stream (its source), in this cluster or at the hub of this
+ * edge. A generation is the records that were appended to the source's log during one opening. The target stores its
+ * position, the first sequence that it is missing, for each generation. That way it notices when a source has lost
+ * records and reuses their sequences.
+ */
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Backoff } from '../../base/time/backoff.js';

@@ -6,6 +6,7 @@ import { SendWindow } from './send-window.js';
 
 export interface GenerationSenderParts {
   readonly channel: PartChannel;
+  /** Compresses the chunks. Undefined if they are sent uncompressed. */
   readonly packer: Packer | undefined;
   /**
    * Called when the hub has stored all records before `position`. `bytes` is the size of the chunks that this
@@ -15,8 +16,13 @@ export interface GenerationSenderParts {
   readonly onFailure: () => void;
 }
 
-/** Sends the records of one log generation over one channel, with several chunks in flight. */
+/**
+ * Sends the records of an edge's stream to its hub over one channel, with several chunks in flight. The hub
+ * acknowledges them with its position, the first sequence that it has not stored. `Upstream` creates one sender for
+ * each generation of the log, which is the records that were appended during one opening.
+ */
 export class GenerationSender {
+  /** The id of the generation. */
   readonly life: string;
   readonly #parts: GenerationSenderParts;
   readonly #window = new SendWindow();

@@ -1,3 +1,9 @@
+/**
+ * Helpers for copying the log of one stream (the source) into another stream (the target) without duplicates or gaps. A
+ * generation is the records that were appended to a log during one opening. A source that has lost its tail reuses
+ * sequences, so the target stores a position for each generation: the first sequence that it is missing. Sequences
+ * start at 1. A transfer is a chunk of records of one generation, ready to be appended to the target.
+ */
 import { must } from '../../base/assert.js';
 import { ClusterError } from '../../base/errors.js';
 import type { LogBatch } from '../../io/storage/log.js';

@@ -1,3 +1,8 @@
+/**
+ * An edge (a remote node or cluster) sends to a hub, a central cluster of which it knows several node addresses. An
+ * edge node has a link to one hub node at a time. Strict streams need the hub's registry, so a hub node that has lost
+ * it cannot store their records.
+ */
 import { onAbort } from '../../base/abort-listener.js';
 import type { Clock } from '../../base/clock.js';
 import { readField } from '../../base/errors.js';

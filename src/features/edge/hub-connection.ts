@@ -1,3 +1,9 @@
+/**
+ * The interface through which an edge (a remote node) sends its streams to its hub, the central cluster. The edge
+ * offers its streams, and the hub selects those that it collects, which means copies into streams of its own. Records
+ * are sent by generation, the records that were appended to a log during one opening. A position is the first sequence
+ * that the hub does not have.
+ */
 import type { FeedingStream } from './source-path.js';
 
 /** A stream that an edge offers to its hub. */

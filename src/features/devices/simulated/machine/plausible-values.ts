@@ -1,3 +1,7 @@
+/**
+ * Generates realistic values for simulated devices from the model of their product. A number starts within a range that
+ * is typical for its unit or name, such as 18 to 26 for a temperature, and then drifts slowly within it.
+ */
 import { drawUnit, findRandom, type Random } from '../../../../base/random.js';
 import type { ValueModel } from '../../api/product.js';
 
@@ -15,7 +19,10 @@ interface Band {
   readonly grows: boolean;
 }
 
-/** Typical ranges, selected by the unit or else by a word in the name. The first matching row wins. */
+/**
+ * Typical ranges, selected by the unit or else by a word in the name. The first matching row wins. `/^$/` means that
+ * the row is not selected by that column.
+ */
 const typicalBands: readonly (readonly [name: RegExp, unit: RegExp, low: number, high: number, grows?: true])[] = [
   [/energy|total|count$|counter|uptime/i, /^k?Wh$/i, 100, 10_000, true],
   [/humid/i, /^%RH$/i, 35, 65],
