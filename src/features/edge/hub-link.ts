@@ -1,3 +1,8 @@
+/**
+ * Opens a connection from an edge (a cluster at a remote site) to its hub (the central cluster). The edge connects as a
+ * guest: it logs in with an account and can call the hub's edge service, but does not become a member of the hub's
+ * cluster.
+ */
 import { GuestLinks } from '../../cluster/link/guest-links.js';
 import { accountNodeCapability } from '../../cluster/link/hello-acceptor.js';
 import type { HelloIntent } from '../../cluster/link/hello-dialer.js';
@@ -20,11 +25,15 @@ export interface HubLink {
   /** The name of the hub's node. */
   readonly hub: string;
   readonly client: ServiceClient<EdgeMethods>;
+  /** Lets the caller detect that the connection has gone silent. */
   readonly pulse: Pulse;
   close(): Promise<void>;
 }
 
-/** Purpose of a connection. Only a `link` replaces this edge's current link at a node. */
+/**
+ * Purpose of a connection. A `link` replaces this edge's current connection to the hub's node. An `exchange` leaves it
+ * in place, so it can be used to probe an address.
+ */
 export type HubPurpose = HelloIntent['purpose'];
 
 /** Timeout for connecting to one address of a hub. */

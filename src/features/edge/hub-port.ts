@@ -3,7 +3,10 @@ import { ClusterError } from '../../base/errors.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { EdgeMethods } from './edge-contract.js';
 
-/** Holds the client of this cluster's hub while there is a connection. */
+/**
+ * Gives access to the current connection of an edge to its hub. Connections come and go, so long-lived users, such as
+ * the file client and the followers of hub streams, keep this object and get the RPC client from it for each call.
+ */
 export class HubPort {
   readonly #listeners = new Listeners<undefined>();
   #client: ServiceClient<EdgeMethods> | undefined;

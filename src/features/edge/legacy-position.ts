@@ -11,9 +11,10 @@ interface Parts {
 }
 
 /**
- * Migrates a stored position to generations. An earlier release counts the records of all generations under the id of
- * the log. That position is converted once, and is obsolete from then on. The stream records the migration as a marker
- * origin without records.
+ * Migrates the position up to which the stream `target` has copied a source log. A generation (`lives`) is the range of
+ * records that were appended during one opening of a log, and each now has its own position. An earlier release has
+ * only one position, under the id of the log. That position is converted once, and is obsolete from then on. The
+ * migration is recorded as the position 2 in a pseudo-log, because a log that was never copied has the position 1.
  *
  * Throws `incompatible` if the position was migrated, but the source is served by an earlier release.
  */

@@ -19,7 +19,10 @@ export interface LiveCarrierParts {
   readonly logger: Logger;
 }
 
-/** An edge node that is connected to the hub. The one with the lowest `place` is the carrier. */
+/**
+ * An edge node that is connected to the hub. `place` is its position in the queue, and the node with the lowest is the
+ * carrier. `isInDoubt` means that its link is suspect: it has gone silent, but is not closed yet.
+ */
 interface Candidate {
   readonly name: string;
   readonly place: number;
@@ -51,7 +54,10 @@ export class LiveCarrier {
    * row with the place.
    */
   readonly #suspectRow: string;
-  /** Earliest time at which this node may take over. Infinite while its link is suspect. */
+  /**
+   * Earliest time at which this node may take over: `Infinity` while its link is suspect, and `-Infinity` if it never
+   * was.
+   */
   #readyAtMs = -Infinity;
   #isTakingOver = false;
   readonly #unlisten: Unlisten;

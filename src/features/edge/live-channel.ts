@@ -1,3 +1,8 @@
+/**
+ * Connects a `LiveLink` to an RSocket channel, on an edge and on its hub. A live link forwards bus events and requests
+ * between the two clusters while they are connected, and stores nothing. The hub's first message, `start`, lists the
+ * topic patterns that may cross it.
+ */
 import type { Access } from '../../cluster/access/api.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';

@@ -17,7 +17,11 @@ const creditStep = itemsAhead / 2;
 /** Queue of the values received for a call. Each is wrapped in an array, because it may be `undefined`. */
 type Values = PushQueue<readonly [unknown]>;
 
-/** The outstanding calls that this side has made over an edge link. */
+/**
+ * The calling side of service calls between an edge and its hub. All calls share one channel, so this class numbers
+ * them and matches the responses by id. A streaming call is flow-controlled by credit: the number of further items that
+ * the other side may send. `ServedCalls` is the counterpart.
+ */
 export class MadeCalls {
   readonly #send: (message: CallMessage) => void;
   readonly #waiting = new Map<number, Values>();
@@ -55,6 +59,7 @@ export class MadeCalls {
     this.#waiting.clear();
   }
 
+  /** Sends a call and yields its results. A `credit` of 0 requests a single response instead of a stream. */
   async *#begin({ cancel, ...call }: EdgeCall, credit: number): AsyncGenerator<unknown, undefined> {
     if (this.#isStopped) throw lostError();
     const id = (this.#lastId += 1);

@@ -7,9 +7,12 @@ import { setDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.js';
 
 /**
- * Pre-encodes the value of a large message from an edge, in time slices. Otherwise the hub would encode it without
- * yielding for each of its other nodes, edges and streams. `takePackedPart` of the message returns the bytes, and
+ * On a hub, pre-encodes the value of a large event, request, call or response that came from an edge. It works in time
+ * slices: the generator yields so that other work can run. Otherwise the hub would block the event loop while it
+ * encodes the value for each of its other nodes, edges and streams. `takePackedPart(message)` returns the bytes, and
  * codecs can still find them after the value has passed through a program.
+ *
+ * `hasRecords` allows the record extension of MessagePack. Decoding it needs code generation, which a node may forbid.
  */
 export function* packMessage(message: unknown, hasRecords: boolean): Sliced<void> {
   const value = findValue(message);
@@ -23,7 +26,7 @@ export function* packMessage(message: unknown, hasRecords: boolean): Sliced<void
   // The quota check also needs the heap size of an open request. Compute it now, so that the result is cached.
   const kind = readField(message, 'kind');
   if (kind === 'call' || kind === 'request') toHeapBytes(kind === 'call' ? message : readField(message, 'event'));
-  // Sending copies the bytes, so give it a turn of its own.
+  // Sending copies the bytes, so let it run in a time slice of its own.
   yield;
 }
 

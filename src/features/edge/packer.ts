@@ -10,7 +10,10 @@ const skippedChunks = 16;
 /** Throughput above which the network to the hub is faster than compression. */
 const fastBytesPerMs = 16 * 1024;
 
-/** Compresses chunks adaptively: only while they compress well, and the network is slower than the compressor. */
+/**
+ * Compresses the chunks of stream records that an edge sends to its hub. It does so only while they compress well, and
+ * the network is slower than the compressor.
+ */
 export class Packer {
   readonly #compressor: Compressor;
   readonly #clock: Clock;
@@ -38,6 +41,7 @@ export class Packer {
     this.#rate = this.#rate === 0 ? rate : this.#rate * 0.8 + rate * 0.2;
   }
 
+  /** Returns the bytes to send. `packed` is the name of the compressor, and is absent if they are uncompressed. */
   async pack(chunk: Uint8Array): Promise<{ readonly chunk: Uint8Array; readonly packed?: string }> {
     if (chunk.length < packedBytesMin || this.#rate > fastBytesPerMs) return { chunk };
     if (this.#chunksToSkip > 0) {

@@ -16,7 +16,10 @@ import { type Screened, screenRecords } from './screen-records.js';
 import { checkSourceTopics } from './source-topics.js';
 import { edgeMetrics } from './edge-metrics.js';
 
-/** The sender and the destination of a transfer. */
+/**
+ * The sender and the destination of a transfer. `sources` are the entries of the stream's definition that allow this
+ * edge to write to it.
+ */
 interface Delivery {
   readonly edge: Principal;
   readonly stream: string;
@@ -24,8 +27,9 @@ interface Delivery {
 }
 
 /**
- * Creates the function that stores a transfer of an edge. It stores the allowed records, reports the others, and
- * resolves with the position after all of them.
+ * Creates the function with which a hub stores a transfer: a range of records that an edge sends from one of its
+ * streams to a stream of the hub. The function stores the allowed records, and reports the others in the log and in
+ * metrics. It resolves with the sequence from which the edge must continue, which is after the dropped records too.
  */
 export function createRecordIntake(
   host: FeatureHost<object>,

@@ -7,13 +7,16 @@ import type { LogBatch } from '../../io/storage/log.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { cutBatch, type Transfer } from '../../state/streams/api/engine.js';
 
-/** Splits a transfer, and yields each part when the rate limit allows it to be stored. */
+/**
+ * Splits a transfer (a range of stream records that an edge has sent to its hub) into smaller ones, and yields each
+ * when the rate limit allows it to be stored.
+ */
 export type RecordThrottle = (transfer: Transfer) => AsyncIterable<Transfer>;
 
 /**
  * Throttles all records of one edge to its rate quota, without refusing any. Live events share the quota and cannot
- * wait, so records are taken in small steps that leave half of the burst free. Returns `undefined` for an edge without
- * a rate quota.
+ * wait, so records are taken in small steps that leave half of the burst free. `payer` is the edge, as the party whose
+ * quota is charged. Returns `undefined` for an edge without a rate quota.
  */
 export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): RecordThrottle | undefined {
   const perSecond = payer.quotas.messagesPerSecondMax;

@@ -68,8 +68,10 @@ export interface Screened {
 }
 
 /**
- * Filters a transfer from an edge before the hub stores it. Drops the records that the edge may not send or that no
- * reader could decode, and strips system headers. Throws `invalid-value` for a malformed batch.
+ * Filters a transfer before the hub stores it. A transfer is a range of stream records from an edge, which the hub does
+ * not trust. This drops the records that the edge may not send or that no reader could decode, and strips system
+ * headers. `sources` are the entries of the hub stream's definition that select this edge. The generator yields between
+ * time slices. Throws `invalid-value` for a malformed batch.
  */
 export function* screenRecords(
   transfer: Transfer,
@@ -136,7 +138,8 @@ class Screen {
         continue;
       }
       const head = this.#heads.read(bytes, headersStart, valueStart);
-      // Readers treat both cases as a gap, and do not decode the value.
+      // Readers treat an unreadable head, and a record that marks missed events, as a gap. They do not decode its
+      // value.
       if (head === undefined || head.missed !== undefined) continue;
       try {
         if (valueEnd - valueStart > shortValueBytesMax) yield* this.#decodeLong(cursor.value);
@@ -236,8 +239,8 @@ class Screen {
   }
 
   /**
-   * Returns the head of the current record without system headers, or `undefined` if it needs no change. An unreadable
-   * head is left as it is, because readers treat it as corruption.
+   * Returns the head (the decoded metadata) of the current record without system headers, or `undefined` if it needs no
+   * change. An unreadable head is left as it is, because readers treat it as corruption.
    */
   #findCleanedHead(): RecordHead | undefined {
     const { bytes, headersStart, valueStart } = this.#cursor;

@@ -2,7 +2,8 @@
 const windowBytes = 4 * 1024 * 1024;
 
 /**
- * Limits the bytes that were sent but are not yet stored by the other side. An empty window admits a part of any size.
+ * Flow control for the stream records that an edge sends to its hub. It limits the bytes that were sent but are not yet
+ * stored there. A part is one message with a range of records. An empty window admits a part of any size.
  */
 export class SendWindow {
   readonly #parts: { readonly next: number; readonly bytes: number }[] = [];

@@ -7,8 +7,12 @@ interface SentStreamTime {
   readonly timeMs: number;
 }
 
-/** The view of a local stream that `Upstream` uses to send it to the hub. */
+/**
+ * A stream on an edge, as seen by `Upstream`, which sends it to the hub. It can read the records, measure how many
+ * still wait, and protect those from retention.
+ */
 export class SentStream {
+  /** Id of the stream's log. */
   readonly log: string;
   readonly #name: string;
   readonly #local: LocalStreams;
@@ -35,7 +39,10 @@ export class SentStream {
     return this.#log.next;
   }
 
-  /** Generations of the log, oldest first. */
+  /**
+   * Generations of the log, oldest first. A generation has the records that were appended during one opening of the
+   * log.
+   */
   generations(): readonly LogGeneration[] {
     return this.#stream.generations();
   }

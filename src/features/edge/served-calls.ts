@@ -30,7 +30,11 @@ interface RunningCall {
   wake: () => void;
 }
 
-/** Serves the calls that the other side of an edge link makes. */
+/**
+ * Serves the service calls that an edge makes to its hub, or the hub to the edge. It checks permissions and quotas,
+ * invokes the service in this cluster, and sends the results back on the shared channel. A request with a `credit` of 0
+ * expects a single response. Any other starts a stream, and may be sent that many items until it grants more.
+ */
 export class ServedCalls {
   readonly #parts: ServedCallsParts;
   readonly #running = new Map<number, RunningCall>();

@@ -1,3 +1,8 @@
+/**
+ * Removes the dead connections of an edge from its hub. One node of an edge cluster, the carrier, forwards all events
+ * and calls. When a new carrier connects, the connection of the previous one may be dead without the hub having
+ * noticed.
+ */
 import type { RsocketLink } from '../../cluster/link/rsocket-link.js';
 import { nextTurn, waitFor } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';

@@ -1,3 +1,8 @@
+/**
+ * Graph search over streams that copy records from other streams, their sources. A stream *feeds* another if its
+ * records reach it. `SourcePaths` uses the search to detect cycles, which can span a hub and its edges.
+ */
+
 /** Identifies a stream in this cluster, in one of its edges or in its hub. */
 export interface StreamPlace {
   readonly stream: string;

@@ -20,7 +20,12 @@ import type { EdgeOffer } from './hub-connection.js';
  */
 const queryTimeoutMs = 3000;
 
-/** Tracks which streams feed which others in this cluster, its edges and its hub, to prevent cycles. */
+/**
+ * Prevents cycles among streams that copy records from other streams, their sources. A stream *feeds* another if its
+ * records reach it, directly or indirectly. A cycle can span this cluster, its edges and its hub, so the search also
+ * uses the offers of the edges, and queries the hub. An offer lists the streams of an edge, each with the hub streams
+ * that feed it.
+ */
 export class SourcePaths {
   /** Offers of the edges that are connected to this node. */
   readonly offers = new Set<EdgeOffer>();
@@ -63,6 +68,10 @@ export class SourcePaths {
     return found.map((one) => ({ stream: one.stream, edge: undefined, through: between(one) }));
   }
 
+  /**
+   * Creates the function that lists the direct sources of a stream. `definition` replaces the stored definition of
+   * `stream`. `asking` is an edge that counts for a source of all edges (`*`), even if it has made no offer.
+   */
   async #finder(query: {
     readonly stream?: string;
     readonly definition?: StreamDefinition;

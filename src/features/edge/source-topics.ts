@@ -7,9 +7,12 @@ import type { Transfer } from '../../state/streams/api/engine.js';
 const knownMax = 10_000;
 
 /**
- * Throws `unauthorized` if an edge sends a record whose topic matches none of its sources, and `invalid-value` for a
- * malformed batch. Nothing is stored in that case, so an edge with an outdated plan loses nothing: it resends according
- * to the new plan.
+ * On a hub, checks that an edge sends only the topics that the stream `target` collects. `sources` are the entries of
+ * that stream's definition that select the edge. Throws `unauthorized` if a record matches none of them, and
+ * `invalid-value` for a malformed batch.
+ *
+ * Nothing is stored in that case. An edge with an outdated plan (the hub's list of the streams and topics to send)
+ * therefore loses nothing: it resends according to the new plan.
  */
 export function checkSourceTopics({ batches }: Transfer, target: string, sources: readonly StreamSource[]): void {
   if (sources.some(({ topics }) => topics === undefined)) return;

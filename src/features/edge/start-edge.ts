@@ -28,14 +28,20 @@ import { createGroupFinder } from './topic-groups.js';
 
 export interface EdgeDeps {
   readonly streams: NodeStreams;
+  /** The stored list of the streams that the hub collects. It is `undefined` without a data directory. */
   readonly plan: StoredPlan | undefined;
+  /** Protects records from retention until the hub has decided whether it collects them. */
   readonly holds: InitialHolds | undefined;
   readonly codec: LaneCodec;
   readonly paths: SourcePaths;
+  /** Gives other code access to the current connection to the hub. */
   readonly port: HubPort;
 }
 
-/** Starts the edge side of a node, which keeps it connected to its hub. */
+/**
+ * Starts the edge side of a node, which keeps it connected to its hub. Each connection sends the node's recorded
+ * streams to the hub. On one elected node of the edge, it also carries events, calls and device states.
+ */
 export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps: EdgeDeps): EdgeAgent {
   const { streams, plan, holds, paths } = deps;
   const { local } = streams;
@@ -147,7 +153,10 @@ async function* throttledMessages(
   }
 }
 
-/** Opens a channel that sends a log to the hub. Many parts can be in flight, and the channel keeps their order. */
+/**
+ * Opens a channel that sends a log to the hub in parts, each with a range of records. Many parts can be in flight, and
+ * the channel keeps their order.
+ */
 function openChannel(
   client: ServiceClient<EdgeMethods>,
   stream: string,

@@ -25,7 +25,11 @@ export interface EdgeHostOptions {
 
 type EdgeHost = FeatureHost<EdgeHostOptions>;
 
-/** Serves the streams of a node to edges, and sends them to the hub if this node is an edge. */
+/**
+ * Extends the streams of a node with the copying of records between streams and clusters. As a hub, the node serves the
+ * edges that connect to it. With the `edge` option, it sends its own streams to a hub. In either case it runs the local
+ * streams that collect records from other streams.
+ */
 export function extend(host: EdgeHost): (streams: () => NodeStreams) => StreamsExtension {
   return (streams) => createExtension(host, streams);
 }

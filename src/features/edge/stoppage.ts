@@ -26,8 +26,9 @@ const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
 };
 
 /**
- * Reports, as a warning and in the log, that a transfer is stopped until an operator intervenes. Its owner keeps
- * retrying, so that it notices the fix.
+ * Reports, as a warning and in the log, that the copying of stream records (a transfer), such as from an edge to its
+ * hub, is stopped until an operator intervenes. Its owner keeps retrying, so that it notices the fix. `subject` names
+ * the transfer in the warning.
  */
 export class Stoppage {
   readonly #subject: string;

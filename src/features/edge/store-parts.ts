@@ -22,7 +22,10 @@ const itemHeapBytes = 256;
 const waitingBytesMax = 4 * 1024 * 1024;
 
 export interface StorePartsDeps {
-  /** Returns the function that stores parts in a stream. Throws if the edge may not write to it. */
+  /**
+   * Returns the function that stores parts in a stream of the hub. `log` identifies their origin on the edge. Throws if
+   * the edge may not write to the stream.
+   */
   readonly open: (stream: string, log: string) => (transfer: Transfer) => Promise<number>;
   readonly compressor: Compressor | undefined;
   /** Memory budget of the edge, shared by all its channels. */
@@ -40,8 +43,10 @@ interface WaitingPart {
 }
 
 /**
- * The hub side of the `send` channel. Stores the parts that an edge sends, and yields the position after each write.
- * Parts that arrive during a write are stored together in the next one.
+ * The hub side of the `send` channel, on which an edge uploads the records of one stream. A part is one message with a
+ * range of records, which may be compressed. This stores the parts, and after each write yields the position: the
+ * edge's sequence before which all records are stored. Parts that arrive during a write are stored together in the next
+ * one.
  */
 export async function* storeParts(
   messages: AsyncIterable<ChannelMessage>,

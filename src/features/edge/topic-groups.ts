@@ -4,8 +4,9 @@ import { findTopicError } from '../../base/topic.js';
 import type { TopicGroups } from './live-link.js';
 
 /**
- * Creates a function that finds the groups of a topic. Results are cached for one event loop turn, so the bus is
- * queried once however many edges get the event.
+ * Creates a function that finds the subscription groups of this cluster that receive a topic. A group gets each event
+ * only once, so the link between an edge and its hub sends these names with the event, and the other side skips those
+ * groups. Results are cached for one event loop turn, so the bus is queried once however many edges get the event.
  */
 export function createGroupFinder(bus: Pick<EventBus, 'explain'>, clock: Clock): (topic: string) => TopicGroups {
   const known = new Map<string, TopicGroups>();

@@ -27,12 +27,13 @@ const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
 const idleCheckMs = 60_000;
 
 /**
- * Sends one local stream to one stream of the hub. `EdgeAgent` calls `connect` and `disconnect` as connections come and
- * go.
+ * Sends one stream of an edge to one stream of its hub. `EdgeAgent` calls `connect` and `disconnect` as connections
+ * come and go. The hub's *position* is the first local sequence that it has not stored. It keeps one for each
+ * *generation*, which is the range of records that were appended during one opening of the local log.
  *
- * Each run fetches the hub's position, and then sends chunks from there, with several in flight. After an error it
- * backs off and starts a new run. Because the hub's position decides where a run starts, no record is lost or stored
- * twice.
+ * Each attempt (a run) fetches the hub's position, and then sends chunks from there, with several in flight. After an
+ * error it backs off and starts a new run. Because the hub's position decides where a run starts, no record is lost or
+ * stored twice.
  *
  * Invariants:
  * - `#position` changes only when the hub confirms a position. It moves back if the hub has lost records.
@@ -124,6 +125,10 @@ export class Upstream {
     this.#unknownSinceMs ??= this.#parts.clock.wallMs();
   }
 
+  /**
+   * Makes one attempt, and schedules the next if it fails. `pauses` counts the retries without progress, for the
+   * backoff.
+   */
   async #run(hub: HubConnection, round: number, pauses: number): Promise<void> {
     const { clock, logger } = this.#parts;
     const { stream, target } = this.#requested;
