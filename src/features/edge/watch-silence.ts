@@ -29,8 +29,9 @@ const slowSilentTicks = 9;
 const slowWindowTicks = 120;
 
 /**
- * Calls `onChange` when a link has received nothing for three seconds, and again when traffic resumes. A slow link gets
- * 4.5 s. Otherwise it would often count as silent, and each silence costs a new connection.
+ * Lets an edge detect a dead link to its hub early, so that it can switch to another. Calls `onChange` when the link
+ * has received nothing for three seconds, and again when traffic resumes. A slow link gets 4.5 s. Otherwise it would
+ * often count as silent, and each silence costs a new connection.
  */
 export function watchSilence(clock: Clock, pulse: Pulse, { isWanted, onChange }: SilenceListener): CancelTimer {
   let bytes = pulse.countBytes();

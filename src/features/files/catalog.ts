@@ -29,7 +29,7 @@ export interface Pending extends Occupant, SeenUpload {
 
 /** A snapshot of the whole catalog. */
 export interface Listing {
-  /** Random prefix of all content ids. A new registry gets a different one. */
+  /** Random prefix of all content ids, or `undefined` before the first upload. A new registry gets a different one. */
   readonly mark: string | undefined;
   readonly spaceRevision: number;
   readonly files: readonly StoredFile[];
@@ -41,7 +41,7 @@ export const catalogRoot = '/scalebus-files';
 const [filesPath, pendingPath] = [`${catalogRoot}/stored`, `${catalogRoot}/pending`];
 /**
  * Key that every reservation writes conditionally, so that two concurrent ones cannot take the same space. Its value is
- * the `mark`.
+ * the prefix of the content ids (`Listing.mark`).
  */
 const spacePath = `${catalogRoot}/room`;
 const triesMax = 20;

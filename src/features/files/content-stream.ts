@@ -16,8 +16,9 @@ export interface ContentEnd {
 export const contentStreamPrefix: string = `${fileStreamPrefix}.`;
 
 /**
- * The bytes of one file content: a stream with one record for each part, followed by a `Seal` with the metadata. Each
- * record has its index as its id, so resending it is idempotent.
+ * Stores a content, which is the bytes of one upload or file, in a stream of its own. The stream has one record for
+ * each part of 256 KiB. A last record, the `Seal`, marks the content as complete, and has its metadata and the key for
+ * signed URLs. Each record has its index as its id, so resending it is idempotent.
  */
 export class ContentStream {
   readonly name: string;

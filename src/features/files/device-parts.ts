@@ -6,7 +6,11 @@ import { filesRef } from './files-ref.js';
 import { slicePart } from './signed-contents.js';
 import { partBytes } from './wires.js';
 
-/** Serves the requests of devices that download a file in parts. */
+/**
+ * Serves the requests of devices that download a file range by range over their device protocol, such as MQTT or CoAP,
+ * instead of by HTTP. `ticket` is the token of a signed URL. A range can span two of the fixed-size parts in which a
+ * file is stored.
+ */
 export function extend(host: FeatureHost): Partial<DeviceServices> {
   return {
     file: async ({ product, id }, { ticket, offset, length }) => {

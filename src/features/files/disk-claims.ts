@@ -6,8 +6,8 @@ import type { SpaceRequest } from './wires.js';
 const claimMs = 60_000;
 
 /**
- * Tracks the space for files on this node's disk. It counts the bytes of writes in flight, so that concurrent writers
- * cannot take the same space.
+ * Tracks the space for uploaded files on this node's disk. Before a write, the writer makes a claim: a temporary
+ * reservation of its bytes, so that concurrent writers cannot take the same space.
  */
 export class DiskClaims {
   readonly #clock: Clock;

@@ -4,7 +4,7 @@ import type { AdaptedRequest } from '../edge/api/hub-files.js';
 import { findFileUrl } from './file-url.js';
 import { filesRef } from './files-ref.js';
 
-/** The file to which a command from the hub refers. */
+/** The file to which a command from the hub refers. `ticket` is the token of its signed URL. */
 interface Order {
   readonly ticket: string;
   readonly url: string | undefined;

@@ -5,7 +5,10 @@ import { filesRef } from './files-ref.js';
 import type { OpenContent } from './signed-contents.js';
 import { partBytes } from './wires.js';
 
-/** On a hub, serves an edge the file contents for which it has a signed token (`ticket`). */
+/**
+ * On a hub, serves an edge the files for which it has the token of a signed URL (`ticket`). `describe` returns the
+ * metadata, and `read` streams the bytes in parts of a fixed size, starting at the part with the index `from`.
+ */
 export function extend(host: FeatureHost): FilesForEdges {
   const open = async (ticket: string, edge: string): Promise<OpenContent> =>
     (await host.use(filesRef)).contents.open(ticket, edge);

@@ -1,6 +1,6 @@
 import { toOwnName } from '../../base/tenant-names.js';
 
-/** Name prefix of all streams that hold file contents. Logins cannot access them (see `isFileStream`). */
+/** Name prefix of all streams that hold the bytes of files. No stream permission gives a user access to them. */
 export const fileStreamPrefix = 'scalebus-file';
 
 /** Returns the last segment of a file name, with which a signed URL ends. */

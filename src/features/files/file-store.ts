@@ -39,8 +39,10 @@ const [idleUploadMs, idleResumableMs] = [60_000, 3_600_000];
 const touchMs = 10_000;
 
 /**
- * Implements the files service. It keeps no state between calls: names are in the `Catalog` and bytes in a
- * `ContentStream`, so any node can serve any step of an upload.
+ * Implements the files service, which is behind `node.files` and `scalebus file`. It keeps no state between calls, so
+ * any node can serve any step of an upload. Names are in the `Catalog`, in the registry. The bytes of an upload (its
+ * *content*) are in a stream of their own: one record for each *part* of 256 KiB, and finally a *seal* with the
+ * metadata and the key for signed URLs.
  *
  * An upload has three steps:
  * - `begin` reserves space in the catalog, and creates the stream.
@@ -55,6 +57,7 @@ export class FileStore {
   readonly #parts: FileStoreParts;
   /** Limits concurrent reads, because each holds 1 MiB or the whole catalog in memory. */
   readonly #reads = new Lanes(8);
+  /** Limits concurrent `finish` calls, because each reads and hashes a whole file. */
   readonly #checks = new Lanes(4);
 
   constructor(parts: FileStoreParts) {

@@ -6,7 +6,9 @@ import { retry, type RetryPlan } from '../../base/time/retry.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 
-/** Access to the files service, for a program or a CLI command. */
+/**
+ * Access to the files service, for a program or a CLI command. A `wire` is the typed descriptor of one of its methods.
+ */
 export interface FilesCaller {
   readonly call: <W extends Wire>(
     wire: W,
@@ -24,7 +26,9 @@ const retryWindowMs = 30_000;
 const once = { [retriedByCaller]: isRetryable };
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 
-/** Whether the same call may succeed later. */
+/**
+ * Whether the same call may succeed later. The details `absent` mean that no node serves files, which is not retried.
+ */
 export function isRetryable(error: unknown): boolean {
   return readField(error, 'details') !== 'absent' && isTransient(error);
 }

@@ -60,11 +60,11 @@ const [requesterLookupsMax, lookupsMax] = [1000, 10_000];
 
 /**
  * On-disk cache of the hub's files on one edge node, so that a file crosses the link once however many devices download
- * it.
+ * it. A *content* is the bytes of one version of a file, and is stored in *parts* of 256 KiB. Its *seal* has its
+ * metadata, and the key that signs the tokens (`ticket`) of its URLs.
  *
- * `open` fetches the seal of an unknown content from the hub. The seal has the signing key, so later tokens (`ticket`)
- * are verified without the hub. The first `part` call starts the download, and each part is served as soon as it has
- * arrived.
+ * `open` fetches the seal of an unknown content from the hub, so later tokens are verified without the hub. The first
+ * `part` call starts the download, and each part is served as soon as it has arrived.
  *
  * States of an entry:
  * - `resting`: incomplete, and no download is running.

@@ -22,14 +22,14 @@ export const sha256Field = converted(
 const uploadField = text({ pattern: /^[\da-f]{18}$/, expected: 'the id of an upload' });
 
 /**
- * Input schemas with which the service validates calls. It cannot rely on the HTTP endpoints, because the input of a
- * command with a login bypasses them.
+ * Input schemas with which the files service validates calls. It cannot rely on the validation of the HTTP endpoints,
+ * because the input of a CLI command that uses a login bypasses it.
  */
 export const inputs = createInputs(nameField, uploadField);
 
 /**
- * Input schemas of the HTTP endpoints. They accept any name, because a tenant's name is complete only when it reaches
- * the service.
+ * Input schemas of the HTTP endpoints. They accept any file name, because the name of a tenant's file gets its prefix
+ * only on the way to the service, which then validates it.
  */
 export const endpointInputs = createInputs(anyText, anyText);
 

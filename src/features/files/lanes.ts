@@ -1,8 +1,9 @@
 import { createFairSerializer } from '../../base/time/serializer.js';
 
 /**
- * Limits the number of concurrent tasks, to bound their memory and their work in one event loop turn. Owners are
- * scheduled fairly. The queue is unbounded, so callers must limit it.
+ * Limits the number of concurrent tasks, such as file reads, to bound their memory and their work in one event loop
+ * turn. A lane is a queue that runs one task at a time, and a task joins the shortest of `count` lanes. Each lane
+ * schedules the owners of its tasks, such as tenants, fairly. The queues are unbounded, so callers must limit them.
  */
 export class Lanes {
   readonly #lanes: readonly { readonly inTurn: ReturnType<typeof createFairSerializer>; tasks: number }[];

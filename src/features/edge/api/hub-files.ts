@@ -1,3 +1,8 @@
+/**
+ * The interfaces between the edge feature and the file store. They let a device at an edge download a file of the hub,
+ * such as firmware, from the edge. The hub serves the file in parts of a fixed size to an edge that has a signed URL
+ * for it. The edge caches the file, and rewrites the URL in the hub's command to one of its own.
+ */
 import type { ExtensionPoint } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 

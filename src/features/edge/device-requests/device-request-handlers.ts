@@ -11,8 +11,10 @@ import type { EdgeMethods } from '../edge-contract.js';
 const openMax = 512;
 
 /**
- * The methods by which an edge forwards the requests of its devices. The edge learns only what a command to that device
- * would reveal to it.
+ * The methods of a hub by which an edge forwards the requests of its devices: for their desired values (`wanted`), and
+ * for a pending firmware update. The edge learns only what a command to that device would reveal to it. The response is
+ * `null` if there is nothing, or if the edge may not get commands for the device. `admit` returns the edge that is
+ * calling, or throws.
  */
 export function deviceRequestHandlers(
   host: FeatureHost,

@@ -6,7 +6,8 @@ import type { DeviceRef } from '../../devices/api/device.js';
 import { hubRequestsContract } from '../edge-contract.js';
 
 /**
- * In an edge cluster, extends the responses to device requests with the hub's desired values and firmware orders. A
+ * A device can request its desired values (`wanted`) and its pending firmware update (an order). In an edge cluster,
+ * this adds those of the hub to the edge's own responses. For values the hub has priority, and for firmware the edge. A
  * request fails while the hub is unreachable, because a device that got only some of its values would reset the others.
  */
 export function extend(host: FeatureHost<{ readonly edge: unknown }>): OverrideServices {

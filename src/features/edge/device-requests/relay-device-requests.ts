@@ -11,7 +11,10 @@ import type { HubPort } from '../hub-port.js';
 /** Timeout of a request to the hub. It is shorter than the gateway's timeout for a device request. */
 const timeoutMs = 5000;
 
-/** Runs on an edge node with a link to the hub, and relays the device requests of all nodes of the edge. */
+/**
+ * Relays to the hub the requests of devices for their desired values (`wanted`) and their pending firmware update (an
+ * order). It runs on an edge node with a link to the hub, and serves all nodes of the edge.
+ */
 export function relayDeviceRequests(
   host: FeatureHost,
   port: HubPort,
@@ -25,7 +28,10 @@ export function relayDeviceRequests(
   };
 }
 
-/** Gives the order the same download URL as it would get in a command. */
+/**
+ * Rewrites the order's download URL so that the device fetches the file from the edge, as is done for a firmware
+ * command.
+ */
 async function adaptOrder(host: FeatureHost, device: string, order: FirmwareOrder): Promise<FirmwareOrder> {
   const adapted = await hubAccessOf(host).adaptRequest?.(commandTopic(nameToRef(device), 'firmware'), order);
   const url = readField(adapted?.value ?? order, 'url');

@@ -12,7 +12,10 @@ import type { EdgeMethods } from '../edge-contract.js';
  */
 const transfersMax = 8;
 
-/** The methods by which an edge fetches files. A signed URL is enough: no permission for the file is needed. */
+/**
+ * The methods of a hub by which an edge fetches the metadata and the bytes of a file. The token of a signed URL
+ * (`ticket`) is enough: no permission for the file is needed. `admit` returns the edge that is calling, or throws.
+ */
 export function fileHandlers(
   host: FeatureHost,
   admit: (context: CallContext) => Principal,

@@ -4,15 +4,16 @@ import { createSerializer } from '../../../base/time/serializer.js';
 const heldBytesMax = 32 * 1024 * 1024;
 
 /**
- * Limits the memory that one edge can use on a hub, however many channels it opens. A few compressed bytes can expand
- * to 17 MiB, so its parts are decompressed one at a time.
+ * Limits the memory that the uploaded stream records of one edge can use on a hub until they are stored, however many
+ * channels the edge opens. A part is one message with such records. A few compressed bytes can expand to 17 MiB, so the
+ * parts of an edge are decompressed one at a time.
  */
 export class EdgeCapacity {
   readonly #serialize = createSerializer();
   #heldBytes = 0;
   #wake: () => void = () => undefined;
 
-  /** Runs `open` when there is capacity. */
+  /** Runs `open`, which decompresses and buffers one part, when there is capacity. */
   enter<Result>(open: () => Promise<Result>): Promise<Result> {
     return this.#serialize(async () => {
       while (this.#heldBytes > heldBytesMax) {

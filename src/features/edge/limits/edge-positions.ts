@@ -26,9 +26,12 @@ interface EdgeUsage {
 }
 
 /**
- * Limits the positions (of logs and followers) that each edge can create on its hub through this node, because the edge
- * chooses their names. A stream cannot evict a position, or it would store records twice. So new positions are refused,
- * and the edge keeps their records.
+ * Limits the heap that an edge can fill on its hub with positions, through this node. A stream of the hub keeps a
+ * position for each `log` of an edge that writes to it, and for each `follower`, by which an edge copies that stream.
+ * The edge chooses their names, so it could create any number.
+ *
+ * A stream cannot evict a position, or it would store records twice. So new positions are refused, and the edge keeps
+ * their records.
  */
 export class EdgePositions {
   readonly #parts: StoppageParts;

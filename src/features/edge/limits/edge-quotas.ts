@@ -14,7 +14,8 @@ const requestBytes = 2048;
  */
 export interface EdgeQuotas {
   /**
-   * Counts a live link until the returned function is called. Calls `close` when the heap is full. Throws `overloaded`.
+   * Counts a connection that carries events, until the returned function is called. Calls `close` when the heap is
+   * full. Throws `overloaded`.
    */
   readonly connect: (close: (why: string) => void) => () => void;
   /** Counts an event, a request or a call. Throws `too-large` or `overloaded`. */
@@ -24,13 +25,13 @@ export interface EdgeQuotas {
    * `overloaded`.
    */
   readonly hold: (request: object) => () => void;
-  /** Counts the items of a stream that the edge reads. */
+  /** Counts the buffered items of a streaming call that the edge has made. */
   readonly holdItems: () => HeldItems | undefined;
 }
 
 /**
- * Creates the quotas of an edge. A message is measured by the size of its value as MessagePack, regardless of its
- * encoding on the link.
+ * Creates the quotas of an edge, which is the `payer` that is charged. A message is measured by the size of its value
+ * as MessagePack, regardless of its encoding on the link.
  */
 export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
   const codec = payer.quotas.messageBytesMax === undefined ? undefined : createMsgpackCodec();
