@@ -26,7 +26,10 @@ export interface SignedContentsParts {
   readonly access: Pick<Access, 'findTenant'>;
 }
 
-/** Source of the parts of a content. `check` runs before each read, even if the part is cached. */
+/**
+ * Source of the parts of a content. `check` runs before each read, even if the part is cached. `isNextPart` is true if
+ * the reader has moved on from another part.
+ */
 interface PartSource {
   readonly check?: (isNextPart: boolean) => Promise<void>;
   readonly load: (index: number) => Promise<Uint8Array>;
@@ -41,8 +44,12 @@ const laneCount = 4;
 const edgeCallMs = 70_000;
 
 /**
- * Opens file contents for the holders of a signed token (`ticket`). It works without the registry. On an edge, a token
- * for an unknown content is assumed to be the hub's.
+ * Gives read access to a file for the token of a signed URL (`ticket`). HTTP downloads, devices and edges all read
+ * through this class, which works without the registry.
+ *
+ * A token names a *content*: the bytes of one version of a file. They are stored in a stream, in *parts* of 256 KiB,
+ * followed by a *seal* with the metadata and the signing key. Parts and seals are cached here. On an edge, a token for
+ * an unknown content is assumed to be the hub's.
  */
 export class SignedContents {
   readonly #parts: SignedContentsParts;
@@ -87,9 +94,9 @@ export class SignedContents {
   }
 
   /**
-   * Creates a reader. A single reader of a content that is larger than the cache removes its parts behind it. They
-   * would evict all other parts, be evicted themselves before their next use, and pile up to several times the cache
-   * size before garbage collection frees them.
+   * Creates a reader. If the content is larger than the cache and has no other reader, each part is removed from the
+   * cache once it has been read. Otherwise these parts would evict all others without ever being used again, and pile
+   * up to several times the cache size before garbage collection frees them.
    */
   #read(content: string, seal: Seal, { check, load }: PartSource): OpenContent {
     const isLarge = seal.size > cachedPartsMax * partBytes;

@@ -24,8 +24,9 @@ const roundMs = 15_000;
 const quietRoundMs = 600_000;
 
 /**
- * Garbage collector for the contents that belong to no file. It runs on all nodes without coordination, because each
- * step is idempotent.
+ * Garbage collector of the file store. The bytes of each upload (a content) have a stream of their own, and an entry in
+ * the catalog in the registry. This deletes the contents of abandoned uploads and of replaced or removed files, and
+ * streams that the catalog does not list. It runs on all nodes without coordination, because each step is idempotent.
  */
 export class Sweeper {
   readonly #parts: SweeperParts;
@@ -47,7 +48,10 @@ export class Sweeper {
     this.#dueAtMs = 0;
   }
 
-  /** Marks an entry as garbage and deletes its content. Resolves with false if the entry has changed meanwhile. */
+  /**
+   * Marks an entry as garbage (`keepMs` 0) and deletes its content. Resolves with false if the entry has changed
+   * meanwhile.
+   */
   async discard(entry: StoredFile | Pending): Promise<boolean> {
     this.wake();
     const garbage = 'keepMs' in entry && entry.keepMs === 0 ? entry : await this.#parts.catalog.discard(entry);
@@ -81,7 +85,8 @@ export class Sweeper {
     const { mark, files, pending } = await catalog.list();
     if (pending.length > 0) this.wake();
     for (const upload of this.#idle.findIdle(pending, clock.now())) await this.discard(upload);
-    // Keep the streams of another registry (another `mark`), because that registry may come back.
+    // `mark` is the prefix of the content ids of this registry. Keep the streams with another prefix, because their
+    // registry may come back.
     if (mark === undefined) return;
     const listed = new Set([...files, ...pending].map(({ content }) => contentStreamPrefix + content));
     for (const name of names.filter((one) => one.startsWith(contentStreamPrefix + mark) && !listed.has(one))) {

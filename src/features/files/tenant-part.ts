@@ -8,8 +8,8 @@ import { contentStreamPrefix } from './content-stream.js';
 import { filesRef } from './files-ref.js';
 
 /**
- * Reports the files and uploads of tenants, each with a function that removes it. The catalog lists a content until its
- * stream is deleted.
+ * Lists the files and uploads of tenants, for the code that measures and deletes a tenant's data. Each is reported with
+ * its size and a function that removes it. The catalog lists a file until the stream with its bytes is deleted.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {

@@ -1,3 +1,8 @@
+/**
+ * The RPC contracts of the file store, and the types of their messages. A *wire* is the typed descriptor of one method.
+ * A *content* is the bytes of one upload or file, stored in a stream of its own. A `ticket` is the token of a signed
+ * URL.
+ */
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { Duration } from '../../config/units.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
@@ -94,7 +99,10 @@ export interface SpaceRequest {
   readonly bytes: number;
 }
 
-/** Service by which each node that may store files reserves space on its own disk. See `DiskClaims`. */
+/**
+ * Service by which each node that may store files reserves space on its own disk. `claim` returns the number of missing
+ * bytes, which is 0 if there is room. `release` takes the `id` of the request.
+ */
 export const fileSpaceContract = defineService('scalebus.file-room', {
   version: '1.0.0',
   methods: { claim: call<SpaceRequest, number>(idempotent), release: call<string>(idempotent) },

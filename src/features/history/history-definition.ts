@@ -20,7 +20,10 @@ import {
   defaultSummariesMs,
 } from './options.js';
 
-/** Definition of one history. All names are cluster-wide, with their tenant prefix. */
+/**
+ * Definition of one history, which stores the reported values and the events of the devices of some products. All names
+ * are cluster-wide, with their tenant prefix.
+ */
 export interface HistoryDefinition {
   readonly name: string;
   readonly tenant: string | undefined;

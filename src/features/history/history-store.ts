@@ -1,3 +1,9 @@
+/**
+ * The interface between the query layer of the device history and its storage backends: the embedded store on the
+ * nodes, and external databases. A *reading* is the value of one property of a device at one time, and a *point* has
+ * the readings of one device at one time. An *entry* is an event, a command, a connect or an alarm. A *summary* has the
+ * statistics of the readings of one period, from which aggregates are computed.
+ */
 import type { CancelToken } from '../../base/cancel.js';
 import type {
   HistoryAggregate,

@@ -22,6 +22,7 @@ export interface RunOptions {
   readonly runStore?: HistoriesDeps['runStore'];
 }
 
+/** A history and its store. It keeps the history's products reserved even while the store is not running. */
 interface HistorySlot {
   readonly definition: HistoryDefinition;
   /** The store. It is `undefined` while it starts, after a failed start, and after it has stopped. */
@@ -29,7 +30,11 @@ interface HistorySlot {
   readonly isWanted: () => boolean;
 }
 
-/** The histories of a node, indexed by the products that they record. */
+/**
+ * The histories that this node knows, indexed by the products that they record. A history stores the data of devices,
+ * and is defined by the node's `history` option or by a resource document. This class starts and stops the store of
+ * each, ensures that a product has only one history, and finds the store for a query.
+ */
 export class NodeHistories implements HistoryStores {
   readonly #deps: HistoriesDeps;
   readonly #slots = new Map<string, HistorySlot>();

@@ -34,6 +34,9 @@ const unauthenticatedLimits = { port: 'files', connectionsMax: 4096, timeoutMs: 
 
 interface Client {
   readonly remote: string;
+  /**
+   * The connection's entry in the limit for unauthenticated connections. It is `undefined` while a download is served.
+   */
   stranger: UnauthenticatedConnection | undefined;
   /** Completion of the last request. The requests of one connection are served in order. */
   answering: Promise<void>;
