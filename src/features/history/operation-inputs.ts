@@ -1,3 +1,7 @@
+/**
+ * The input fields of the `scalebus readings` and `scalebus timeline` commands and of their HTTP endpoints, and the
+ * functions that convert them to requests of the history service and apply the caller's permissions.
+ */
 import { choice, list } from '../../config/kinds.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';

@@ -1,3 +1,8 @@
+/**
+ * The options of a history, which stores the values that devices report (readings) and their events. Unless it uses an
+ * external database, reports are first recorded in a stream, the *inbox*, and are then compacted into long-term
+ * storage.
+ */
 import type { Given, Resolved } from '../../config/field.js';
 import { boolean, converted, count, duration, either, fields, list, size, text } from '../../config/kinds.js';
 import { durationToText } from '../../config/units.js';
@@ -12,7 +17,8 @@ export const nodeHistoryName = 'default';
 const keepLimits = { min: '1h', max: '36500d' } as const;
 
 /**
- * Minimum inbox size for each partition. An erasure fills up one file of the inbox, so there must be room for several.
+ * Minimum inbox size for each partition. Erasing removed devices from the disk fills up one file of the inbox, so there
+ * must be room for several.
  */
 const inboxBytesMin = 64 * 1024 ** 2;
 

@@ -1,3 +1,8 @@
+/**
+ * Adapts the history service to callers that belong to a tenant. A tenant uses short names for its products, devices
+ * and histories, which are stored cluster-wide with the tenant's prefix. These functions add the prefix to requests,
+ * and remove it from responses.
+ */
 import { readField } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { toJson } from '../../base/plain-json.js';

@@ -10,8 +10,10 @@ const inbox = `history.${nodeHistoryName}.inbox`;
 const periodMs = 30_000;
 
 /**
- * On a node without the `history` option, raises a warning while the node leads an orphaned inbox: one that still
- * records, but that no node drains. It does not stop the recording, because the option may be missing by mistake.
+ * On a node without the `history` option, raises a warning while the node leads an orphaned inbox. The inbox is the
+ * stream in which a history records the reports of devices until it has compacted them. If the option is removed from
+ * all nodes, that stream keeps recording, but no node drains it. This does not stop the recording, because the option
+ * may be missing by mistake.
  */
 export function watchOrphanedInbox(host: FeatureHost): void {
   const running = host.find(streams);

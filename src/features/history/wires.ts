@@ -1,3 +1,7 @@
+/**
+ * The RPC contract of the history service, through which programs, the CLI and the console query and correct the stored
+ * data of devices. A *wire* is the typed descriptor of one method. A *point* has the values of one device at one time.
+ */
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { ClusterError } from '../../base/errors.js';
 import { byMethod, findCapable } from '../../host/capabilities.js';

@@ -1,6 +1,7 @@
 /**
- * The frame around every block of the history: a version byte, a kind byte, the content, and a 32-bit checksum of all
- * of these.
+ * The frame around every block of the embedded history. A block is the encoded form of some raw readings, hourly
+ * summaries or timeline entries. The frame is a version byte, a kind byte, the content, and a 32-bit checksum of all of
+ * these.
  */
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';

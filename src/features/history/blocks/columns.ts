@@ -1,3 +1,8 @@
+/**
+ * The column form in which the embedded history buffers, merges and encodes the data of a device. A *reading* is the
+ * value of one property at one time. Devices report *points*, with several properties for one time, whereas a *column*
+ * has all times and values of one property.
+ */
 import { must } from '../../../base/assert.js';
 import type { HistoryPoint, HistoryValue } from '../api/history-data.js';
 import { countBefore } from '../machine/periods.js';
@@ -88,7 +93,7 @@ export function byProperty(left: { readonly property: string }, right: { readonl
   return left.property < right.property ? -1 : Number(left.property > right.property);
 }
 
-/** Merges layers of columns of one device. For the same property and time, the later layer wins. */
+/** Merges several lists of columns (layers) of one device. For the same property and time, the later layer wins. */
 export function mergeColumns(layers: readonly (readonly Column[])[]): Column[] {
   if (layers.length === 1) return [...(layers[0] ?? [])];
   const merged: Column[] = [];

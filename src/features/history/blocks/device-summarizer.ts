@@ -27,8 +27,9 @@ export function hoursSuffice(query: DeviceQuery, fromMs: number, toMs: number): 
 }
 
 /**
- * Builds the summaries of one device for the periods of a query. Readings and hourly summaries MUST be added in time
- * order.
+ * Builds the summaries of one device for the periods of a query, such as each 5 minutes or each day. A summary has the
+ * statistics (count, minimum, sum and so on) of one property in one period, from which the query's aggregates are
+ * computed. The input is raw readings or stored hourly summaries, which MUST be added in time order.
  */
 export class DeviceSummarizer {
   readonly device: string;

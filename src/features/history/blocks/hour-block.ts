@@ -1,5 +1,7 @@
 /**
- * Encoding of the hourly summaries of one device.
+ * Encoding of the hourly summaries of one device in the embedded history. A summary has the statistics (count, minimum,
+ * sum and so on) of one property in one hour. Summaries speed up queries over long ranges, and are kept longer than the
+ * raw readings.
  *
  * A block is a sequence of columns, sorted by property. Each column has its property, a part with the times and counts
  * of its hours, and a part with one list of values per summary field. The times part is empty if it equals that of the
