@@ -1,3 +1,4 @@
+/** Compact, lossless encoding of the lists of numbers in the embedded history, such as timestamps and sensor values. */
 import type { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { integerMax, readIntegers, writeIntegers } from './integer-list.js';
 

@@ -1,3 +1,7 @@
+/**
+ * The stored form (a block) of the raw readings of one device in the embedded history. A column has the times and
+ * values of one property.
+ */
 import type { ByteReader } from '../../../base/bytes.js';
 import { countBefore } from '../machine/periods.js';
 import { beginBlock, checkEnd, checkRising, endBlock, openBlock, throwCorruptBlock, takePart } from './block-frame.js';
@@ -35,7 +39,8 @@ export function encodeReadings(columns: readonly Column[]): Uint8Array {
 const referenceVersion = 2;
 
 /**
- * Encodes the reference block that replaces readings stored by `encodeCompleteHours`. Release 98126cf8 cannot read it.
+ * Encodes a reference block. It is stored instead of the readings if they are so few that the hourly summaries from
+ * `encodeCompleteHours` contain them all. Release 98126cf8 cannot read it.
  */
 export function encodeReference(): Uint8Array {
   return endBlock(beginBlock('readings', referenceVersion));

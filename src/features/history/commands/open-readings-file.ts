@@ -21,15 +21,15 @@ export interface OpenedFile extends ReadingsFile {
 
 const chunkBytes = 65_536;
 /**
- * How much of a pipe is surveyed to detect the formats. A pipe cannot be rewound, so that part stays in memory until
- * the last pass.
+ * Number of characters of a pipe that are surveyed, which means read in advance to detect the formats. A pipe cannot be
+ * rewound, so that part stays in memory until the last pass, which imports the rows.
  */
 const pipeSurveyLength = 64_000_000;
 const rolesOfValues: ReadonlySet<string> = new Set(['reading', ...valueRoles.filter((role) => role !== 'text')]);
 
 /**
- * Opens a CSV file (plain or gzipped), a workbook or a Parquet file, as detected from its first bytes. Parquet cannot
- * be read from a pipe. Throws `invalid-value`.
+ * Opens the input of `scalebus readings import`: a CSV file (plain or gzipped), a workbook or a Parquet file, as
+ * detected from its first bytes. Parquet cannot be read from a pipe. Throws `invalid-value`.
  */
 export async function openReadingsFile(handle: FileHandle, options: FileOptions): Promise<OpenedFile> {
   const stats = await handle.stat();

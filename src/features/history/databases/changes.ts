@@ -1,3 +1,8 @@
+/**
+ * Combines changes into one write to the external database of a history. All changes reach that database as messages in
+ * the queue of a bridge. A row is either a reading (one value of a device's property) or an entry (an event, command,
+ * connect or alarm).
+ */
 import type { HistoryEntry } from '../api.js';
 import type { EventRows } from '../intake/history-intake.js';
 import type { Changes, Reading } from './history-database.js';

@@ -22,8 +22,10 @@ const baseSettings: StreamSettings = { retention: { untilAcknowledged: true }, w
 const retry = { attempts: 1000, backoff: '1s', backoffMax: '5m' } as const;
 
 /**
- * Collects the inboxes of the edges that have an embedded history of this name into a stream. A bridge only subscribes
- * to the bus, so a consumer forwards the records to it. Resolves with a function that stops the consumer on this node.
+ * On a hub, feeds the data of its edges into a history that is stored in an external database. An edge with an embedded
+ * history of the same name records its reports in a stream, its inbox. This collects those inboxes into one stream of
+ * the hub. The bridge that writes to the database only subscribes to the bus, so a consumer forwards the records to it.
+ * Resolves with a function that stops the consumer on this node.
  */
 export async function collectEdges(
   host: FeatureHost,

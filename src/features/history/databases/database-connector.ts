@@ -1,3 +1,11 @@
+/**
+ * Writes a history to its external database. All changes wait in the queue of a bridge, keyed by device, and this
+ * connector delivers them in batches. A *link* is one period in which it is connected.
+ *
+ * Most of the code orders writes after *removals*. A removal deletes all rows of a device and can take long, and it
+ * must not delete rows that came after it. So that it does not block the queue, a slow removal leaves the queue and
+ * becomes *pending*, and the later changes of its device are *held* in a separate stream until it has finished.
+ */
 import { every } from '../../../base/time/every.js';
 import { cautiousMs } from '../../../base/time/cautious-time.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgeMessage } from '../../bridges/api/bridge.js';

@@ -29,13 +29,14 @@ export type RunStatement = <Result>(statement: (database: HistoryDatabase) => Pr
 type SummaryIndex = Map<string, Map<string, Map<number, Summary>>>;
 
 /**
- * Runs one query against a database, as a series of statements of bounded size. `DatabaseStore` creates a reader per
- * query.
+ * Runs one query of a history against its external database, as a series of statements of bounded size. `DatabaseStore`
+ * creates a reader per query. A *summary* has the statistics of one property of a device in one period. A *stretch* is
+ * a sequence of equally long periods, which one statement can group.
  *
- * The database computes the summaries, for a batch of devices and one stretch of equally long periods at a time. If a
- * result has too many rows, the statement is split in half, first by devices and then by periods. Where the database
- * would not be exact (numbers beyond 2^53, or `increase` in InfluxDB), the reader fetches the raw readings and
- * aggregates them itself, up to `databaseLimits.readingsMax` per query.
+ * The database computes the summaries, for a batch of devices and one stretch at a time. If a result has too many rows,
+ * the statement is split in half, first by devices and then by periods. Where the database would not be exact (numbers
+ * beyond 2^53, or `increase` in InfluxDB), the reader fetches the raw readings and aggregates them itself, up to
+ * `databaseLimits.readingsMax` per query.
  */
 export class DatabaseReader {
   readonly #runStatement: RunStatement;
@@ -49,7 +50,10 @@ export class DatabaseReader {
    */
   #checkAhead: (() => Promise<void>) | undefined;
 
-  /** Devices in `removed` are omitted from all results. */
+  /**
+   * `countsMeters` is true if the database can compute the aggregate `increase`. Devices in `removed` are omitted from
+   * all results.
+   */
   constructor(
     runStatement: RunStatement,
     countsMeters: boolean,

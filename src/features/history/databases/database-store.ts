@@ -41,8 +41,9 @@ const correctionWaitMs = 10_000;
 const messageBytesMax = 65_536;
 
 /**
- * A history in the user's database. Writes and removals of devices go through the bridge's queue. Each node runs
- * queries and corrections directly against the database.
+ * A history in the user's external database. Writes and removals of devices go through the queue of a bridge, which
+ * keeps them in order and through an outage of the database. Each node runs queries and corrections (`removeRange` and
+ * `move`) directly against the database.
  */
 export class DatabaseStore implements HistoryStore {
   readonly #parts: DatabaseStoreParts;
@@ -53,6 +54,10 @@ export class DatabaseStore implements HistoryStore {
     this.#parts = parts;
   }
 
+  /**
+   * Waits briefly for the queue, and reports how complete a query will be. `sentUntilMs` is `Infinity` if the database
+   * has caught up.
+   */
   async catchUp(): Promise<StoreCompleteness> {
     const { clock, bridge } = this.#parts;
     const requestedMs = Math.floor(majorityMs(clock));
@@ -131,7 +136,8 @@ export class DatabaseStore implements HistoryStore {
       throw new ClusterError('unavailable', `the database refuses rows of ${target}: ${refusal.reason}`);
     };
     const range = { devices: [device], fromMs: 0, toMs: readingLimits.timeMsMax };
-    // Read without `#clip`: the rows that a grace period hides must be copied too, because the removal deletes them.
+    // Read without `#clip`. For a grace period after the retention was shortened, older rows are hidden but still
+    // stored. They must be copied too, because the removal deletes them.
     const reader = this.#read(cancel, undefined);
     for await (const points of reader.readPoints({ ...range, properties: undefined })) {
       await write({ points: rename(points), entries: [] });

@@ -16,8 +16,9 @@ export interface HeldChange {
 const batchBytes = 1_048_576;
 
 /**
- * The stream in which changes wait until the removal of their device has finished. The first append creates it, with
- * the limits and replication of the queue.
+ * The stream in which the new rows of a removed device wait (are held) until its old rows have been deleted from the
+ * history's external database. Written earlier, they would be deleted too. Left in the queue of the history's bridge,
+ * they could block other devices. The first append creates the stream, with the limits and replication of that queue.
  */
 export class HeldChanges {
   readonly #streams: NodeStreams;
@@ -46,8 +47,8 @@ export class HeldChanges {
   }
 
   /**
-   * Reads, in batches, the changes of each device in `starts` from its sequence number there up to now. Records in
-   * `reached` the sequence number after the last change of each device.
+   * Reads held changes in batches, up to the current end of the stream. `starts` maps each device to the sequence
+   * number at which to begin. `reached` is an output: it gets the sequence number after the last change of each device.
    */
   async *read(
     starts: ReadonlyMap<string, number>,

@@ -31,12 +31,13 @@ const pollIntervalMs = 2000;
 const fullCause = 'is full, and has dropped its oldest reports';
 
 /**
- * Keeps a slow removal of a device from blocking the bridge's queue. The connector creates one instance per link to the
- * database.
+ * Keeps a slow removal of a device from blocking the other devices of a history in an external database. All changes
+ * reach that database through the queue of a bridge, and a *removal* deletes all rows of a device. The bridge's
+ * connector creates one instance per *link*, which is one period in which it is connected.
  *
  * A removal that does not finish quickly leaves the queue and becomes *pending* (`add`). Later changes of its device
- * are *held* in a stream (`hold`), so that the removal cannot delete them. A periodic poll then takes the device
- * through these stages:
+ * are *held* in a stream (`hold`), so that the removal cannot delete them. Its `from` is the sequence number of the
+ * first of them, or 0 if there is none. A periodic poll then takes the device through these stages:
  *
  * 1. Deleting: `Removals` deletes its old rows.
  * 2. Writing: its held changes are written to the database, while new ones are still appended to the stream.
