@@ -1,3 +1,8 @@
+/**
+ * The interface that PostgreSQL, ClickHouse and InfluxDB implement to store a history. Each has two tables: one for
+ * *readings*, which are the values of device properties, and one for *entries*, which are events, commands, connects
+ * and alarms. A *summary* has the statistics of one property of a device in one period.
+ */
 import type { Clock } from '../../../base/clock.js';
 import type { BridgeServer } from '../../bridges/api/bridge.js';
 import type { Refusal } from '../../bridges/api/feature-bridge.js';

@@ -29,8 +29,10 @@ export interface PendingParts {
 }
 
 /**
- * The pending removals of a history. Its bridge stores them with the position of the queue; see
- * docs/reference/formats.md.
+ * The pending removals of a history in an external database. A removal deletes all rows of a device. One that takes
+ * long leaves the queue of the history's bridge and becomes pending, so that it does not block other devices. Meanwhile
+ * the new changes of its device wait (are held) in a separate stream. The bridge stores this list with the position of
+ * the queue, in the format of docs/reference/formats.md.
  */
 export class PendingRemovals implements ConnectorState {
   /** Pending removals by device, oldest first. */
@@ -70,6 +72,10 @@ export class PendingRemovals implements ConnectorState {
     return Array.from(this.all, ([device, { from, isSkipped }]) => [device, from, isSkipped]);
   }
 
+  /**
+   * Abandons the oldest removal whose rows are not yet deleted, for `scalebus bridge skip`. Resolves with false if
+   * there is none.
+   */
   async skip(): Promise<boolean> {
     const [device, removal] =
       [...this.all].find(([key, { isSkipped }]) => !isSkipped && !this.#parts.isDeleted(key)) ?? [];

@@ -1,6 +1,7 @@
 /**
- * The messages that a database store puts into its bridge's queue, in addition to events from the bus. Sharing one
- * queue keeps all changes of a device in order.
+ * A history in an external database is written through the queue of a bridge. These are the messages that the history
+ * itself puts into that queue, in addition to events from the bus. Sharing one queue keeps all changes of a device in
+ * order.
  */
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { ClusterError, readField } from '../../../base/errors.js';
@@ -26,8 +27,8 @@ export const removeTopic = '/scalebus/history/remove';
 export const collectedTopic = '/scalebus/history/collected';
 
 /**
- * Topic for `{ points, entries }` of one device that were held during its removal. Such a message only enters the queue
- * from the dead letters.
+ * Topic for `{ points, entries }` of one device that were set aside until its removal had finished, and that the
+ * database then rejected. Such a message only enters the queue from the dead letters.
  */
 export const heldTopic = '/scalebus/history/held';
 

@@ -32,11 +32,12 @@ const unrequestedMsMax = 60_000;
 const slowMs = 10_000;
 
 /**
- * Deletes the rows of removed devices in the background, alongside the writes of one link. Removals run in steps,
- * round-robin, and a failed step is retried with backoff.
+ * Deletes the rows of removed devices from the external database of a history, in the background. There is one instance
+ * per link, which is one period in which the history's bridge is connected. Removals run in steps, round-robin, and a
+ * failed step is retried with backoff.
  *
- * Nothing is stored here. A removal stays in the queue or among the pending removals until its rows are deleted, so the
- * next link starts it again.
+ * Nothing is stored here. Until its rows are deleted, a removal stays in the bridge's queue, or in the stored list of
+ * slow (pending) removals, so the next link starts it again.
  */
 export class Removals {
   readonly #database: Pick<HistoryDatabase, 'remove' | 'devicesPerRemovalMax'>;

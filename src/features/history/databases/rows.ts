@@ -1,4 +1,8 @@
-/** The columns that all databases share, and the parsing of their rows. */
+/**
+ * The columns that all external databases of a history share, and the parsing of their rows. A row is a reading (one
+ * value of a device's property), an entry (an event, command, connect or alarm), or a summary of the readings of one
+ * period.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.js';

@@ -67,7 +67,10 @@ export async function checkDatabase(definition: HistoryDefinition, clock: Clock)
   });
 }
 
-/** Starts the bridge and the store of a history that has a `database` field. Does not wait for the server. */
+/**
+ * Starts a history that has a `database` field. It consists of a bridge, which queues the events of devices and writes
+ * them to the database, and a store, which queries the database. Does not wait for the server.
+ */
 export async function runDatabaseStore(host: FeatureHost, context: StoreContext): Promise<RunningStore> {
   const { name, settings } = context;
   const { clock } = host.parts;
@@ -129,7 +132,10 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   };
 }
 
-/** Creates the callbacks for lost data. Each logs it and raises a warning for `scalebus status`. */
+/**
+ * Creates the callbacks for two kinds of loss: of reports that were set aside (held) during the removal of their
+ * device, and of removals that had to be abandoned. Each logs it and raises a warning for `scalebus status`.
+ */
 function createLossReports(host: FeatureHost, history: string): Pick<Hooks & PendingParts, 'onLoss' | 'onOutdated'> {
   const { logger, clock } = host.parts;
   const log = new LimitedLog(logger, clock);
@@ -160,8 +166,8 @@ function createLossReports(host: FeatureHost, history: string): Pick<Hooks & Pen
 }
 
 /**
- * Stops the inbox from recording, in case the history was embedded before. Nothing reads the inbox now, so it would
- * fill the disk.
+ * Stops the inbox, the stream in which an embedded history records reports, in case the history was embedded before.
+ * Nothing reads the inbox now, so it would fill the disk.
  */
 async function stopInbox(host: FeatureHost, name: string): Promise<void> {
   const running = await host.use(streams);
@@ -188,8 +194,8 @@ function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan
     ...toConfig(definition),
     ...must(hooks, 'the hooks of a history that runs'),
   });
-  // `keyOf` overrides this key. It stays because a queued record identifies its forward by these fields, and an earlier
-  // release needs all messages in a single order.
+  // A forward selects the events of a bridge. `keyOf` overrides its `key`, which stays for two reasons: a queued record
+  // identifies its forward by these fields, and an earlier release needs all messages in a single order.
   const forwards = [{ from: historyTopics(definition), key: "''" }];
   const toBridge = (all: object): object => {
     const given = readField(all, findSpelling('database', Object.keys(all)) ?? '');

@@ -1,3 +1,7 @@
+/**
+ * Splits the query results of an embedded history into messages of bounded size. The size (weight) of an item is an
+ * estimate of its number of values.
+ */
 import type { HistoryValue } from '../api.js';
 import type { DeviceSummaries } from '../history-store.js';
 import type { Summary } from '../machine/summary.js';

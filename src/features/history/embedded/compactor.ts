@@ -49,12 +49,15 @@ const sliceMs = 4;
 type Planned = Pick<JobParts, 'view' | 'keepMs' | 'nowMs'>;
 
 /**
- * Holds the data of a history's leader and compacts it, as in an LSM tree. `HistoryLeader` owns it, and `InboxFollower`
- * feeds it. `machine/manifest.ts` defines the terms.
+ * Holds the data of an embedded history on its leader node, and compacts it as in an LSM tree. `HistoryLeader` owns it,
+ * and `InboxFollower` feeds it from the *inbox*, the stream that records the reports of devices.
  *
  * Inbox records collect in the `active` buffer. `freeze` makes that the frozen buffer, which a *flush* writes as
- * tables. *Jobs*, chosen by `planJob`, then merge, summarize, move and expire tables. A *rewrite* corrects the data of
- * one device. Each of these takes effect with one commit to the `Ledger`.
+ * *tables*: immutable, sorted lists of pages, which are stream records. *Jobs*, chosen by `planJob`, then merge, move
+ * and expire tables, and *settle* past days, which moves their data to long-term storage and writes hourly summaries.
+ * An *erasure* copies all tables, so that no file retains data of removed devices. A *rewrite* corrects the data of one
+ * device. Each step takes effect when the `Ledger` commits a new *manifest*, the list of all tables, whose *rank*
+ * counts the flushes. A *trim* later deletes the replaced pages.
  *
  * Invariants:
  * - At most one buffer is frozen, and it stays visible to queries until its flush is committed.
@@ -506,7 +509,7 @@ export class Compactor {
     const estimatedBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
     if (estimatedBytes === 0) return this.#runJob(job, work, planned);
     if (job.kind === 'settle' && isOutdated(job.tables, planned)) {
-      // Young tables are only deleted by settling them, so this job must not wait for the space that it frees.
+      // Newly flushed tables are only deleted by settling them, so this job must not wait for the space that it frees.
       await this.#headroom.checkFreeing(estimatedBytes, () => this.#measureJob(job, planned));
       return this.#runJob(job, work, planned);
     }

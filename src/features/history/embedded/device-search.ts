@@ -15,7 +15,10 @@ export interface SearchParts extends LeaderParts {
   readonly end: CancelToken;
 }
 
-/** The spaces and shelves whose blocks are keyed by device. */
+/**
+ * The tables whose blocks are keyed by device, as pairs of a space (the kind of data) and a shelf (the stream that
+ * stores it).
+ */
 const deviceKeyedTables = [
   ['readings', 'young'],
   ['entries', 'young'],
@@ -24,7 +27,11 @@ const deviceKeyedTables = [
   ['hours', 'hours'],
 ] as const;
 
-/** Rebuilds a lost device list from the keys of the stored blocks. It reads every page once, and decodes no block. */
+/**
+ * Rebuilds the list of the devices of an embedded history after it was lost. Until then, a query that names no devices
+ * misses those that have not reported since. All data is stored in blocks that are keyed by day and device, so the
+ * search collects those keys. It reads every page of blocks once, and decodes no block.
+ */
 export class DeviceSearch {
   readonly #parts: SearchParts;
   readonly #failures: FailureTracker;
