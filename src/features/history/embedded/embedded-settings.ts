@@ -12,9 +12,13 @@ import { firstRetainedDay } from './machine/plan-job.js';
 import { findStoreSizes, type StoreSizes } from './store-sizes.js';
 import { findStoredRetention } from '../stored-retention.js';
 
-/** What an embedded history records, and for how long. The settings MUST be the same on all nodes. */
+/**
+ * What an embedded history (one that is stored on the nodes) records, and for how long. Its inbox is the stream that
+ * records events until they are compacted. The settings MUST be the same on all nodes.
+ */
 export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs' | 'findStoredKeeping'> {
   readonly name: string;
+  /** Converts a recorded event to the readings and timeline entries to store. */
   readonly take: HistoryIntake['take'];
   /** Topic patterns that the inbox records. */
   readonly topics: readonly string[];

@@ -29,10 +29,12 @@ import type { Rewrite } from './rewrite-device.js';
 export interface EmbeddedParts {
   readonly self: string;
   readonly streams: HistoryStreams;
+  /** Runs the leader on this node while the node is chosen to lead. */
   readonly seat: LeaderSupervisor;
   readonly client: ServiceClient<typeof leaderContract.methods>;
   /** Returns the node that should currently be the leader. */
   readonly findLeader: () => string;
+  /** Whether a node that has this history runs a release that cannot apply corrections. */
   readonly hasOlderNode: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -56,11 +58,12 @@ const concurrentWritesMax = 8;
 const expectTimeoutMs = 2000;
 
 /**
- * An embedded history, or one partition of it, as seen from any node.
+ * An embedded history (one that is stored on the nodes), or one partition of it, as seen from any node. New data is
+ * first recorded in a stream, the inbox. One node, the leader, compacts it and serves all queries.
  *
- * Writes and removals of devices are appended to the inbox stream, so they work even without a leader. Queries,
- * corrections and `compact` go to the `HistoryLeader`, directly if it is on this node and by RPC otherwise. During a
- * failover they are retried for up to `failoverWaitMs`, but never after part of the result has been delivered.
+ * Writes and removals of devices are appended to the inbox, so they work even without a leader. Queries, corrections
+ * and `compact` go to the `HistoryLeader`, directly if it is on this node and by RPC otherwise. During a failover they
+ * are retried for up to `failoverWaitMs`, but never after part of the result has been delivered.
  */
 export class EmbeddedStore implements HistoryStore {
   readonly #parts: EmbeddedParts;
@@ -152,7 +155,10 @@ export class EmbeddedStore implements HistoryStore {
     return this.rewrite({ source, target }, cancel);
   }
 
-  /** See `HistoryLeader.rewrite`. */
+  /**
+   * Has the leader apply a correction: the deletion of a range of a device's readings, or a move of its data to another
+   * device.
+   */
   async rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
     const { hasOlderNode, streams, client } = this.#parts;
     if (hasOlderNode()) {

@@ -16,7 +16,10 @@ const hurriedPauseMs = 4000;
  */
 const quietFailures = 3;
 
-/** Tracks the consecutive failures of one kind of work. They delay the next attempt, and eventually raise a warning. */
+/**
+ * Tracks the consecutive failures of one kind of background work of an embedded history, such as compaction. They delay
+ * the next attempt, and eventually raise a warning in `scalebus status`.
+ */
 export class FailureTracker {
   readonly #parts: LeaderParts;
   readonly #work: string;

@@ -1,3 +1,9 @@
+/**
+ * The flush of an embedded history, which is stored like an LSM tree: it writes the in-memory buffer to disk as sorted
+ * tables. They go to the shelf `young`, the stream for newly flushed data. Readings and entries (events, commands,
+ * connects and alarms) are written by day and device. Entries are written a second time as the `timeline`, by time
+ * alone, for queries over many devices.
+ */
 import { finishWithPauses } from '../../../base/time/slices.js';
 import { type DeviceList, sortNames } from './machine/device-list.js';
 import type { FreshData } from './fresh-data.js';
@@ -6,12 +12,13 @@ import { cutRows, entriesShape, readingsShape, type Shape } from './shapes.js';
 import { TableWriter, type WriterParts } from './table-writer.js';
 
 export interface FlushParts extends WriterParts {
+  /** The number of this flush. Tables with a higher rank have newer data. */
   readonly rank: number;
   readonly nowMs: number;
   readonly pause: () => Promise<void>;
 }
 
-/** Writes a buffer of unflushed data as new runs on the `young` shelf. */
+/** Writes a buffer of unflushed data, and returns the new tables. They take effect when the caller commits them. */
 export async function flushData(fresh: FreshData, parts: FlushParts): Promise<readonly Table[]> {
   const { pause } = parts;
   const readings = openWriter('readings', parts);

@@ -17,8 +17,8 @@ export interface FreshDay {
  */
 const flushReadingsMin = 1_000_000;
 /**
- * Average readings per block that a large fleet must reach before a flush. With fewer, names and headers would be most
- * of a page.
+ * Average readings per block (the data of one device and day) that a large fleet must reach before a flush. With fewer,
+ * names and headers would be most of what is stored.
  */
 const readingsPerBlock = 48;
 /** Limits that force a flush, because each of these collections is sorted without yielding. */
@@ -34,7 +34,11 @@ const quietMs = 30_000;
 const quietFlushReadingsMin = 50_000;
 const removalsMax = 10_000;
 
-/** The in-memory buffer (memtable) for inbox records that are not yet in a table. */
+/**
+ * The in-memory buffer (memtable) of an embedded history. It holds what the leader has read from the inbox, the stream
+ * of incoming reports, until a flush writes it to disk as tables. Queries read it too. Its content is readings, which
+ * are the values of device properties, and entries, which are events, commands, connects and alarms.
+ */
 export class FreshData {
   readonly days: Map<number, FreshDay> = new Map();
   /** Devices that were removed. All of their data that is older than this buffer is void. */

@@ -19,8 +19,12 @@ const checkIntervalBytes = 8 * 1024 * 1024;
 const deletionWaitsMs = [50, 250, 700];
 
 /**
- * Keeps compaction from using the disk space that recording needs. A stream cannot delete its newest records, so the
- * pages of work that fails halfway stay on disk for a long time. All work therefore checks for space before it starts.
+ * Keeps the compaction of an embedded history from using the disk space that recording needs. A stream cannot delete
+ * its newest records, so the pages of work that fails halfway stay on disk for a long time. All work therefore checks
+ * for space before it starts.
+ *
+ * There are two limits. A compaction job claims (reserves) space below the fill level `short`, at which other streams
+ * start to drop records. Work that frees space may go on to the level `full`, at which recording stops.
  */
 export class HeadroomGuard {
   readonly #parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>;
@@ -52,8 +56,9 @@ export class HeadroomGuard {
   }
 
   /**
-   * Checks the space for work that frees more than it writes: a flush, or the settling of an outdated day. Such work
-   * may use all the space that recording could. `measure` is only called if the upper bound `bytesMax` does not fit.
+   * Checks the space for work that frees more than it writes: a flush, or the compaction of a day that has left the
+   * retention. Such work may use all the space that recording could. `measure` is only called if the upper bound
+   * `bytesMax` does not fit.
    */
   async checkFreeing(bytesMax: number, measure: () => Promise<number>): Promise<void> {
     if ((await this.#checkDisks('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');

@@ -47,18 +47,19 @@ export function isLessComplete(error: unknown): boolean {
 }
 
 /**
- * The leader of an embedded history or partition: it reads the inbox, compacts the data, and serves queries and
- * corrections. `LeaderSupervisor` creates it with `load`, and calls `run`.
+ * The leader of an embedded history or partition: the one node that reads the *inbox* (the stream of incoming reports),
+ * compacts the data, and serves queries and corrections. `LeaderSupervisor` creates it with `load`, and calls `run`.
  *
  * It runs until it is stopped, another leader commits, or one of its streams is removed. An ended leader is never
- * reused. Meanwhile `InboxFollower` feeds the `Compactor`, and a periodic tick starts the flushes, jobs and trims that
- * are due.
+ * reused. Meanwhile `InboxFollower` feeds the `Compactor`, and a periodic tick starts the work that is due: *flushes*
+ * write buffered data to disk, *jobs* compact it, and *trims* delete what they have replaced.
  *
- * A query has two phases. `catchUp` waits for the inbox, and promises how complete the result will be. `query` then reads
- * the data, and checks before each batch and at the end that the promise still holds, since the leader may have changed
- * or a loss may have been found in between.
+ * A query has two phases. `catchUp` waits for the inbox, and promises how complete the result will be. `query` then
+ * reads the data, and checks before each batch and at the end that the promise still holds, since the leader may have
+ * changed or a loss may have been found in between.
  *
- * Corrections run one at a time, each after all previously acknowledged records have been flushed.
+ * Corrections, which delete a range of readings or move a device's data, run one at a time, each after all previously
+ * acknowledged records have been flushed.
  */
 export class HistoryLeader {
   readonly #parts: LeaderParts;
@@ -206,8 +207,8 @@ export class HistoryLeader {
   }
 
   /**
-   * Runs all deferred work now: flushes, settles past days, erases removed devices, and frees disk space. Rejects with
-   * `disk-full` if there is not enough space.
+   * Runs all deferred work now: flushes, compacts and summarizes past days, erases removed devices, and frees disk
+   * space. Rejects with `disk-full` if there is not enough space.
    */
   async compact(cancel: CancelToken): Promise<void> {
     const { erasures } = this.#compactor;

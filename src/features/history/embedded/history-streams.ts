@@ -8,8 +8,9 @@ import { shelves, type StreamEnds } from './machine/manifest.js';
 import { deviceKey, type HistoryPartition } from './partitions.js';
 
 /**
- * The five streams of an embedded history: the inbox of incoming records, the log of commits, and one stream of pages
- * per shelf.
+ * The five streams (parts) of an embedded history. `inbox` records incoming events until they are compacted. `commits`
+ * has the successive lists of all stored tables. The three shelves store the pages of those tables: `young` for newly
+ * flushed data, `days` for past days, and `hours` for hourly summaries.
  */
 export const historyParts = ['inbox', 'commits', ...shelves] as const;
 
@@ -112,8 +113,8 @@ export class HistoryStreams {
   }
 
   /**
-   * Appends an empty record, because the inbox's next gap begins at its last record. A failure is ignored, as it only
-   * makes the gap begin earlier.
+   * Appends an empty record to mark the end of the recording. If the inbox records again later, the gap that it reports
+   * begins at its last record. A failure is ignored, as it only makes the gap begin earlier.
    */
   async markEnd(): Promise<void> {
     if (this.findMissing().includes('inbox')) return;

@@ -9,7 +9,9 @@ import { blockBytesMax } from './machine/pages.js';
 const unmergedBlocksMax = 16;
 
 /**
- * Builds the hourly summaries of one device and day from chunks of readings.
+ * Builds the hourly summaries (count, minimum, sum and so on, for each property and hour) of one device and day from
+ * chunks of readings. The result is one encoded block. Compaction stores it, and queries use it to add late readings to
+ * stored summaries.
  *
  * `base` is an existing block of summaries whose raw readings were deleted. A reading within the time span of one of
  * those summaries may be a duplicate, and is rejected. Adding the same readings again therefore changes nothing.
@@ -58,8 +60,8 @@ export class HourBuilder {
   }
 
   /**
-   * Resolves with the block, or `undefined` if there are no readings. `shortens` allows the short form of
-   * `shortenHours`.
+   * Resolves with the block, or `undefined` if there are no readings. `shortens` allows a smaller encoding of hours
+   * with few readings, which older releases cannot read.
    */
   async finish(shortens = false): Promise<Uint8Array | undefined> {
     const block = this.#blocks.length > 1 ? await this.#merge() : this.#blocks[0];

@@ -20,11 +20,13 @@ const retryMs = 250;
 const fullWaitMs = 10_000;
 
 /**
- * Reads the inbox stream into the compactor's active buffer, for as long as its leader runs. It starts at the position
- * of the last commit, and turns gaps in the stream into gaps of the history.
+ * Feeds the leader of an embedded history. The inbox is the stream that records all incoming reports and writes. This
+ * reads it into the compactor's active in-memory buffer, for as long as the leader runs, starting at the position of
+ * the last commit. It turns gaps in the stream into gaps of the history: time ranges for which query results note that
+ * data may be missing.
  *
- * When the buffer is full, it is frozen and flushed. If the previous flush is still running, reading pauses, and the
- * inbox grows up to its limit meanwhile.
+ * When the buffer is full, it is frozen and flushed to disk. If the previous flush is still running, reading pauses,
+ * and the inbox grows up to its limit meanwhile.
  */
 export class InboxFollower {
   /** Notified when `position` advances. */
@@ -196,8 +198,9 @@ export class InboxFollower {
   }
 
   /**
-   * Adds the gaps for a time in which the inbox did not record. `isHeld` means that acknowledgements waited for it.
-   * That never applies while the history was deleted, whatever the inbox says.
+   * Adds the gaps for a time in which the inbox did not record. `isHeld` means that devices got no acknowledgements
+   * meanwhile, so no acknowledged report is missing. That never applies during an absence, a period in which the
+   * history's resource was deleted, whatever the inbox says.
    */
   #addUnrecorded(fromMs: number, toMs: number, isHeld: boolean): void {
     const { active } = this.#compactor;

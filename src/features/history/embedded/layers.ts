@@ -1,5 +1,7 @@
 /**
- * Merging the data of one key. That data is spread over *layers*: one per run of tables, and one per buffer in memory.
+ * Merges the data of one key (a day and a device) of an embedded history, for queries and compaction. As in any LSM
+ * tree, that data is spread over *layers*: one per run (a sorted list of tables on disk), and one per buffer in memory.
+ * A `Shape` supplies the operations for one type of row.
  */
 import type { HistoryEntry } from '../api.js';
 import type { BlockKey, Table } from './machine/manifest.js';
@@ -17,7 +19,10 @@ export interface LayerChunk<Row> {
 /** Returns the next chunk of a layer, or `undefined` at its end. */
 export type Layer<Row> = () => Promise<LayerChunk<Row> | undefined> | LayerChunk<Row> | undefined;
 
-/** Returns the rank of the last removal of a device, or 0 if there is none. */
+/**
+ * Returns the rank (the number of the flush) at which a device was last removed, or 0 if it never was. A table's blocks
+ * of that device are void if the table's `purged` is lower.
+ */
 export type RemovalOf = (device: string) => number;
 
 /** Returns the cursor's next block with this key, skipping blocks that were written before the device was removed. */

@@ -18,8 +18,8 @@ import type { Rewrite } from './rewrite-device.js';
 type Promised<Input> = Input & { readonly promised: StoreCompleteness | undefined };
 
 /**
- * The RPC contract through which nodes reach the leader of a history. Every node that has the history serves it, with
- * `HistoryStreams.id` as the instance id.
+ * The RPC contract through which nodes reach the leader of an embedded history, the one node that compacts it and
+ * serves its queries. Every node that has the history registers it, with `HistoryStreams.id` as the instance id.
  */
 export const leaderContract = defineService('scalebus.history-keeper', {
   version: '1.0.0',
@@ -32,7 +32,10 @@ export const leaderContract = defineService('scalebus.history-keeper', {
      * name stays for nodes of earlier releases.
      */
     readRoom: call<undefined, DiskHeadroom | undefined>({ idempotent: true }),
-    /** See `HistoryLeader.expectDevices`. A node without a running leader accepts all devices. */
+    /**
+     * Reserves memory for the names of new devices before a write, and returns the reason if there is not enough. A
+     * node without a running leader accepts all devices.
+     */
     expectDevices: call<readonly string[], string | undefined>({ idempotent: true }),
     listDevices: stream<Promised<{ readonly product: string | undefined }>, readonly string[]>(),
     summarize: stream<Promised<StoreQuery>, readonly DeviceSummaries[]>(),

@@ -18,13 +18,20 @@ export interface OtherPartition {
   readonly store: { rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> };
 }
 
-/** Dependencies and settings shared by the components of a leader. */
+/**
+ * Dependencies and settings shared by the components of a leader, which compacts an embedded history and serves its
+ * queries.
+ */
 export interface LeaderParts extends HistoryRetention {
-  /** Returns the retention for compaction. During a grace period, it is longer than what queries see. */
+  /**
+   * Returns the retention for compaction. For a grace period after the retention was shortened, it is longer than what
+   * queries see.
+   */
   readonly findStoredKeeping?: (() => HistoryRetention) | undefined;
   readonly streams: HistoryStreams;
   /** Returns the periods in which the resource of this history did not exist. */
   readonly listAbsences?: () => readonly Absence[];
+  /** Converts a recorded event to the readings and timeline entries to store. */
   readonly take: (event: RecordedEvent, times: OwnTimes) => EventRows;
   /** Reads the free disk space of the nodes that have the streams. Nodes that do not respond are omitted. */
   readonly readHeadrooms: () => Promise<readonly NodeHeadroom[]>;

@@ -13,8 +13,8 @@ const quietTries = 8;
 const loadWaitMs = 2000;
 
 /**
- * Runs a `HistoryLeader` on this node while the node is chosen to lead, and starts a new one, with backoff, whenever it
- * fails.
+ * Runs a `HistoryLeader`, which compacts an embedded history and serves its queries, while this node is chosen to lead.
+ * It starts a new one, with backoff, whenever it fails. A term is one uninterrupted period in which the node is chosen.
  */
 export class LeaderSupervisor {
   readonly #parts: LeaderParts;

@@ -31,14 +31,16 @@ export interface Work {
 const trimDelayMs = 60_000;
 
 /**
- * The commit log of a history, and its leader's write access to the shelves (the streams of pages).
+ * The commit log of an embedded history, and its leader's write access to the stored data. That data consists of
+ * *tables*, whose *pages* are records in three streams, the *shelves*. A *manifest* lists all valid tables and how far
+ * the *inbox*, the stream of incoming reports, has been compacted.
  *
- * Flushes and jobs `append` pages, which take effect when `commit` stores a manifest that refers to them. Commits are
- * serialized, and each is a conditional append (`expect`) after the last known one. That fences leaders: of two, only
- * one can continue.
+ * Flushes and compaction jobs `append` pages, which take effect when `commit` stores a manifest that refers to them.
+ * Commits are serialized, and each is a conditional append (`expect`) after the last known one. That fences leaders: of
+ * two, only one can continue.
  *
- * A leader deletes only what one of its own commits has made obsolete, and only records that existed before that
- * commit. A deposed leader therefore cannot delete the pages of its successor.
+ * A leader deletes (trims) only what one of its own commits has made obsolete, and only records that existed before
+ * that commit. A deposed leader therefore cannot delete the pages of its successor.
  */
 export class Ledger {
   readonly #streams: HistoryStreams;

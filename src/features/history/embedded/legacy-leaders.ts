@@ -1,4 +1,7 @@
-/** Compatibility with nodes of release 98126cf8, which can lead a history but cannot rewrite it. */
+/**
+ * Compatibility with nodes of release 98126cf8. They can lead an embedded history, but cannot apply corrections
+ * (`rewrite`), or read the newer encodings of hourly summaries.
+ */
 import type { FeatureHost } from '../../../host/feature.js';
 import { leaderContract } from './leader-contract.js';
 import { dayMs } from './machine/manifest.js';

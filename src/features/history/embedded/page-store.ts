@@ -47,7 +47,11 @@ const corruptKeysMax = 100_000;
 const aheadPartOfCache = 1 / 16;
 const indexPartOfCache = 1 / 8;
 
-/** Reads pages and indexes from the shelves, through an LRU cache. */
+/**
+ * Reads the stored tables of an embedded history, through an LRU cache. A table consists of *pages*, each with several
+ * encoded *blocks* of device data, and an *index* of those pages. Each page and index is one record in a *shelf*, which
+ * is one of the history's streams.
+ */
 export class PageStore {
   readonly #parts: PageStoreParts;
   readonly #cache: RecordCache<Cached>;
@@ -65,7 +69,10 @@ export class PageStore {
     this.#indexes = new RecordCache(parts.cacheBytes * indexPartOfCache);
   }
 
-  /** Reads the index of a table. See `#read` for corrupt records. */
+  /**
+   * Reads the index of a table. If it is corrupt, the first call throws `damaged`, and later calls return an empty
+   * list.
+   */
   async index(table: Table): Promise<readonly PageRef[]> {
     const key = `${table.shelf} ${table.index}`;
     const known = this.#indexes.get(key);
@@ -78,7 +85,10 @@ export class PageStore {
     return record.refs;
   }
 
-  /** Reads the blocks of a page. See `#read` for corrupt records. */
+  /**
+   * Reads the blocks of a page. If it is corrupt, the first call throws `damaged`, and later calls return an empty
+   * list.
+   */
   async page(table: Table, ref: PageRef, ahead: ReadAhead): Promise<readonly Block[]> {
     const gap: HistoryGap = { fromMs: ref.firstMs, toMs: ref.lastMs + 1, reason: 'lost' };
     const record = await this.#read(table, ref.sequence, ahead, gap);
