@@ -16,8 +16,8 @@ import type { EmbeddedStore } from './embedded-store.js';
 import { compareEntries } from './shapes.js';
 
 /**
- * Routes requests to the partitions of an embedded history, and merges their results. A query fails if any partition
- * that it needs fails.
+ * Routes requests to the partitions of an embedded history, and merges their results. Each partition has some of the
+ * devices, and its own streams and leader. A query fails if any partition that it needs fails.
  */
 export class PartitionedStore implements HistoryStore {
   readonly #partitions: readonly EmbeddedStore[];

@@ -1,6 +1,10 @@
 /**
- * Corrects the data of a device by writing all of it again. The same commit voids all of its older blocks (decision
- * 119).
+ * Corrects the data of a device in an embedded history. Stored tables are immutable, so this writes all of the device's
+ * data again, and the same commit voids all of its older blocks (decision 119).
+ *
+ * A *shelf* is a stream that stores tables: `young` for newly flushed data, `days` for past days, and `hours` for
+ * hourly summaries. A *space* is the kind of data in a table. A *rank* numbers the flushes, so a higher one means newer
+ * data. A day is *gone* once its raw readings may have been deleted.
  */
 import { timeToText } from '../../../base/date-text.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -30,8 +34,8 @@ export interface Rewrite {
   /** The readings to omit. */
   readonly without?: Omit<DeviceRange, 'device'> | undefined;
   /**
-   * Partition of the target, if it is another one. This partition has that one copy the source, and then removes the
-   * source.
+   * Index of the target's partition, if that is not this one. This partition has it copy the source, and then removes
+   * the source.
    */
   readonly to?: number;
   /**
@@ -75,8 +79,8 @@ export function checkGoneDays({ view, nowMs, keepMs }: JobParts, { goneBeforeDay
  * Writes the tables of a rewrite, for a commit with the next rank. No flush or job may run meanwhile.
  *
  * It goes through the days of the source and the target, merges their readings and entries, and writes them under the
- * target's name. Readings stay on their shelf, and entries become young. The hourly summaries of a day are recomputed
- * if they change and its raw readings still exist. Otherwise the stored summaries are merged and filtered.
+ * target's name. Readings stay on their shelf, and entries go to the shelf `young`. The hourly summaries of a day are
+ * recomputed if they change and its raw readings still exist. Otherwise the stored summaries are merged and filtered.
  */
 export class DeviceRewriter {
   readonly #rewrite: Rewrite;

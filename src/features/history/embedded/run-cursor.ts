@@ -15,7 +15,9 @@ export interface RunRange {
 export const wholeRun: RunRange = { last: { day: Infinity, device: '' }, fromMs: -Infinity, toMs: Infinity };
 
 /**
- * A forward-only cursor over the blocks of a run (a sorted list of tables). It holds one index and one page at a time.
+ * A forward-only cursor over the stored data of an embedded history. It reads a *run*, which is a list of tables in key
+ * order. A table has *pages* and an index of them, and a page has *blocks*, each with encoded data of one key: a day
+ * and a device. The cursor holds one index and one page at a time.
  */
 export class RunCursor {
   readonly #pages: PageStore;

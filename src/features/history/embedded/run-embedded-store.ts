@@ -33,8 +33,9 @@ export interface RunningEmbeddedStore {
 interface PartitionParts extends HistoryPartition, Pick<LeaderParts, 'metrics' | 'partitionAt'> {}
 
 /**
- * Defines the inbox, and runs the history's leader on this node whenever `chooseLeader` picks it. That is normally the
- * leader of the inbox.
+ * Starts an embedded history, or one partition of it, on this node. It defines the inbox, the stream that records
+ * incoming reports. It also runs the history's leader, which compacts them and serves queries, whenever `chooseLeader`
+ * picks this node. That is normally the leader of the inbox.
  */
 export function runEmbeddedStore(
   host: FeatureHost,

@@ -1,3 +1,12 @@
+/**
+ * Runs the compaction jobs of an embedded history, which is stored like an LSM tree. A *table* is an immutable, sorted
+ * list of blocks, each with data of one day and device, and a *run* is a list of tables in key order. A *shelf* is a
+ * stream that stores tables, and a *space* is the kind of data in a table.
+ *
+ * Flushes write to the shelf `young`. *Settling* moves past days from there to the shelf `days`, and writes their
+ * hourly summaries to `hours`. Readings are *late* if their day was settled already. An *erasure* moves all tables, so
+ * that no file retains data of removed devices.
+ */
 import { must } from '../../../base/assert.js';
 import { resizeChunks, findBlock, type Layer, mergeLayers } from './layers.js';
 import { HourBuilder } from './hour-builder.js';
@@ -29,10 +38,17 @@ export interface JobParts extends WriterParts, HistoryRetention {
   readonly view: StoreView;
   readonly nowMs: number;
   readonly pause: () => Promise<void>;
+  /** Counts late readings that were left out, because only the summaries of their hours still exist. */
   readonly onTooLate: (readings: number) => void;
-  /** False while some node might be unable to read the output of `shortenHours` and `encodeCompleteHours`. */
+  /**
+   * Whether the smaller encodings for hours with few readings may be used. False while some node might be unable to
+   * read them.
+   */
   readonly shortensHours: boolean;
-  /** See `Ledger.endFiles`. */
+  /**
+   * Makes the history's streams start new files. Resolves with a sequence number for each shelf, from which on no
+   * record is in an older file.
+   */
   readonly endFiles: () => Promise<ByShelf>;
 }
 

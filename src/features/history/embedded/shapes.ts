@@ -1,4 +1,8 @@
-/** The operations on rows that merging needs, so that the same code merges both readings and entries. */
+/**
+ * The operations on rows that the embedded history needs for merging, so that the same code merges both readings
+ * (values of device properties) and entries (events, commands, connects and alarms). A block is the unit in which rows
+ * are encoded and stored.
+ */
 import { type Column, mergeColumns, sliceColumns } from '../blocks/columns.js';
 import { decodeEntries, encodeEntries } from '../blocks/entry-block.js';
 import { decodeReadings, encodeReadings } from '../blocks/reading-block.js';
@@ -12,7 +16,7 @@ export interface Shape<Row> {
   readonly tiedMax: number;
   readonly encode: (rows: readonly Row[]) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => readonly Row[];
-  /** Merges layers, given oldest first, and removes duplicates. */
+  /** Merges several lists (layers), given oldest first, and removes duplicates. */
   readonly merge: (layers: readonly (readonly Row[])[]) => readonly Row[];
   /** Returns the data in [`fromMs`, `toMs`). */
   readonly slice: (rows: readonly Row[], fromMs: number, toMs: number) => readonly Row[];

@@ -38,12 +38,14 @@ const mergedDevicesMax = 16;
 /**
  * Runs one query on the leader of an embedded history. `HistoryLeader.query` creates a reader per query.
  *
- * The reader works day by day. For each device it merges the settled tables, the young tables and the in-memory
- * buffers, where newer data wins. It yields results in batches, and pauses often so that it does not block the node.
+ * The reader works day by day. For each device it merges three sources, where newer data wins: the *settled* tables of
+ * past days (in the stream `days`), the *young* tables of recent flushes, and the *fresh* buffers in memory. Readings
+ * in the last two count as *late*, because the stored hourly summaries do not include them yet. It yields results in
+ * batches, and pauses often so that it does not block the node.
  *
- * `summarize` uses the stored hourly summaries instead of raw readings if the day's readings were deleted, or if the
- * summaries give the exact result and there are no late readings. It estimates its cost from the indexes first, and
- * refuses a query that would read too much.
+ * `summarize` uses the hourly summaries instead of raw readings if the day's readings were deleted (it is *gone*), or
+ * if the summaries give the exact result and there are no late readings. It estimates its cost from the indexes first,
+ * and refuses a query that would read too much.
  */
 export class StoreReader {
   readonly #parts: ReaderParts;

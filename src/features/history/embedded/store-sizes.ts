@@ -1,15 +1,20 @@
 import { shareOfHeap } from '../../../base/heap-table.js';
 
-/** The size limits of an embedded store. Tests lower them, so that little data exercises every code path. */
+/**
+ * The size limits of an embedded history. Its leader reads reports from a stream (the inbox) into a buffer, and flushes
+ * that to disk as tables of pages. Tests lower the limits, so that little data exercises every code path.
+ */
 export interface StoreSizes {
   /** Heap limit of one buffer of unflushed data. During a flush, a leader has two such buffers. */
   readonly freshBytes: number;
   readonly cacheBytes: number;
   /** Heap limit of the device list. Above it, `write` rejects new devices. */
   readonly namesBytes: number;
+  /** Size at which a page is ended. */
   readonly pageBytes: number;
+  /** Number of pages at which a table is ended. */
   readonly tablePages: number;
-  /** Dead bytes that a shelf may have without being worth a move; see `PlanState.slackBytes`. */
+  /** Bytes of replaced data that a stream of pages may keep before its oldest table is worth copying to free them. */
   readonly slackBytes: number;
 }
 

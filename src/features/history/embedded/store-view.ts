@@ -18,7 +18,14 @@ interface ManifestIndex {
 
 const manifestIndexes = new WeakMap<Manifest, ManifestIndex>();
 
-/** A read view of a history: the tables of one commit, plus the in-memory buffers with newer data. */
+/**
+ * A read view of an embedded history, for queries and compaction: the tables that one commit lists in its manifest,
+ * plus the in-memory buffers with newer data.
+ *
+ * Tables consist of blocks, whose *key* is a day and a device. A *run* is a list of tables in key order, and a *layer*
+ * is the data that one run has for a key. A *space* is the kind of data in a table, and a *shelf* is the stream that
+ * stores it.
+ */
 export class StoreView {
   readonly manifest: Manifest;
   /** The in-memory buffers, oldest first. */
@@ -34,6 +41,10 @@ export class StoreView {
     manifestIndexes.set(manifest, this.#index);
   }
 
+  /**
+   * Returns the rank (the number of the flush) at which a device was last removed: 0 if it never was, and `Infinity` if
+   * the removal is not flushed yet.
+   */
   readonly removalOf: RemovalOf = (device) => {
     return this.fresh.some(({ removed }) => removed.has(device)) ? Infinity : (this.#index.removals.get(device) ?? 0);
   };
@@ -90,8 +101,9 @@ export class StoreView {
   }
 
   /**
-   * Resolves a reference block from the hourly summaries. If those are no longer complete, they were replaced together
-   * with a later run that has all readings, and the result is empty.
+   * Resolves a reference block, which stands for readings that are so few that the hourly summaries contain them all.
+   * If the summaries no longer do, they were replaced together with a later run that has all readings, and the result
+   * is empty.
    */
   async #readFromHours(
     key: BlockKey,

@@ -10,8 +10,8 @@ import { checkMeters, historyLimits } from '../machine/query-cost.js';
 const bufferedMax = 4096;
 
 /**
- * A group of devices that are summarized together, day by day. Their summaries are passed on in parts, so that memory
- * use does not grow with the range.
+ * A group of devices that a query of an embedded history summarizes together, day by day. A summary has the statistics
+ * of one property in one period. The summaries are passed on in parts, so that memory use does not grow with the range.
  */
 export class SummaryGroup {
   readonly devices: readonly string[];
@@ -44,7 +44,7 @@ export class SummaryGroup {
 
   /**
    * Removes and returns the buffered summaries. Throws `too-large` if there are more than a result may have values, or
-   * if the group has too many meters.
+   * if the group has too many meters (properties whose last value is remembered for `increase`).
    */
   take(): readonly DeviceSummaries[] {
     const { valuesMax } = historyLimits;

@@ -35,8 +35,10 @@ export async function measureWrites(
 const groupBytes = 512 * 1024;
 
 /**
- * Packs sorted blocks into pages, and the pages into the tables of one run. The tables take effect only when a commit
- * lists them.
+ * Writes the output of a flush or a compaction job of an embedded history. It packs *blocks* (encoded data of one day
+ * and device), which must arrive in key order, into *pages*. Each page is appended as one record to a *shelf*, which is
+ * one of the history's streams. A *table* is a series of pages followed by their index. The tables take effect only
+ * when a commit lists them.
  */
 export class TableWriter {
   readonly #parts: WriterParts;

@@ -7,7 +7,11 @@ const periodMs = 5000;
 /** Fill level of the inbox that raises the warning. A leader that keeps up has at most half of the inbox unflushed. */
 const warnShare = 0.75;
 
-/** Raises a warning on the inbox's leader before the inbox is full. Returns a function that stops watching. */
+/**
+ * Raises a warning before the inbox of an embedded history is full. The inbox is the stream in which reports wait for
+ * compaction, and a full one refuses them. Only the node that leads the stream warns. Returns a function that stops
+ * watching.
+ */
 export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, health: NodeHealth): CancelTimer {
   let clear: (() => void) | undefined;
   const stop = onGrid(clock, periodMs, () => {

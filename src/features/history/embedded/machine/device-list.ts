@@ -24,7 +24,11 @@ class NameSet {
   }
 }
 
-/** The devices that have a history, each with the last day for which it has data. */
+/**
+ * The devices that have data in an embedded history, each with the last day for which it has data. The leader keeps the
+ * list in memory, for queries that name no devices. To limit its size, a write first reserves room for its new devices
+ * with `expect`.
+ */
 export class DeviceList {
   readonly #lastDays = new Map<string, number>();
   /** Incremented on every change. */
@@ -38,8 +42,8 @@ export class DeviceList {
   #removed: Set<string> | undefined;
   #heapBytes = 0;
   /**
-   * Reservations for new devices whose writes are still in the inbox: those made since the last `ageExpected`, and
-   * older ones.
+   * Reservations for new devices whose writes the leader has not read yet: first those made since the last
+   * `ageExpected`, and then older ones.
    */
   #expected: readonly [NameSet, NameSet] = [new NameSet(), new NameSet()];
 

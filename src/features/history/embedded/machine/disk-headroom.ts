@@ -20,8 +20,8 @@ export interface Tightest {
 const mebibyte = 1024 * 1024;
 
 /**
- * Ignores disks that are already full. Such a disk rejects each write itself, and only that rejection moves its streams
- * to nodes with space.
+ * Returns the disk with the least space, or infinite space if there is none. Ignores disks that are already full. Such
+ * a disk rejects each write itself, and only that rejection moves its streams to nodes with space.
  */
 export function findTightest(headrooms: readonly NodeHeadroom[], reserve: Reserve): Tightest {
   let tightest = { node: '', spareBytes: Infinity };

@@ -1,3 +1,7 @@
+/**
+ * The notes with which a query result of an embedded history explains to the user what may be missing from it. A gap is
+ * a time range for which data was not recorded, was lost or was left out.
+ */
 import { timeToText } from '../../../../base/date-text.js';
 import { dayMs, dayOf, type HistoryGap } from './manifest.js';
 
@@ -12,7 +16,10 @@ const reasonMessages: Readonly<Record<HistoryGap['reason'], string>> = {
   'too-late': 'late reports were left out, because only the summaries of their hours were left',
 };
 
-/** Note for late reports on deleted days. Whether they cause a gap is not known until they are settled. */
+/**
+ * Note for late reports on days whose raw readings were deleted. Whether they cause a gap is not known until compaction
+ * adds them to the hourly summaries.
+ */
 export const unsettledNote = 'some late reports may be left out, because only the summaries of their hours are left';
 
 /**
