@@ -1,3 +1,7 @@
+/**
+ * Decides what each column of a file means for `scalebus readings import`, which is called the column's role. A file is
+ * either long, with a `property` column and one value per row, or wide, with one column for each property.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import type { FileOptions } from './file-options.js';
 import { findTimeColumns, isTimeTitle, type TableHead, toKey } from './time-columns.js';

@@ -1,7 +1,7 @@
 import type { DateOrder } from '../../../config/table-dates.js';
 import type { RepeatedHour } from './repeated-hours.js';
 
-/** The user's options for reading a file. */
+/** The user's options for reading a file with `scalebus readings import`. */
 export interface FileOptions {
   readonly device?: string | undefined;
   readonly product?: string | undefined;

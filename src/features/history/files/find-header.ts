@@ -21,8 +21,10 @@ const defaultDelimiters = [',', ';', '\t', '|'];
 const linePattern = /(?:(?<=^|[,;\t|\r\n])"(?:[^"]|""){0,200}"(?=[,;\t|\r\n])|[^\r\n"]+|")*(?:\r\n|\r|\n|$)/g;
 
 /**
- * Finds the header in the beginning of a file. Among equally early candidates, the delimiter that yields the most
- * columns wins.
+ * Finds the header row and the delimiter in the beginning of a CSV file for `scalebus readings import`. Exports often
+ * have metadata lines above the header, so it is recognized by its time column: by the title that the user has given,
+ * by a known title, or by the dates or timestamps below it. Among equally early candidates, the delimiter that yields
+ * the most columns wins.
  */
 export function findHeader(head: string, { delimiter: given, timeColumn = [] }: FileOptions): Header | undefined {
   const lines = (head.match(linePattern) ?? []).slice(0, headLines);

@@ -22,7 +22,8 @@ export interface Table extends TableLayout {
 const comparedMax = 200_000;
 
 /**
- * Surveys a table to detect its formats, and returns the file ready for reading. Rejects with `invalid-value` or
+ * Prepares a CSV, Excel or Parquet table for `scalebus readings import`. It first reads through the rows (a survey) to
+ * detect the formats of times and numbers, and returns the file ready for reading. Rejects with `invalid-value` or
  * `invalid-options`.
  */
 export async function openTable(table: Table, options: FileOptions): Promise<ReadingsFile> {
@@ -64,8 +65,8 @@ async function* readRows(
 }
 
 /**
- * Compares the times of the rows of each series, to find duplicates and to resolve the repeated hour of daylight saving
- * time.
+ * Compares the times of the rows of each series (a device, or one of its properties), to find duplicates and to resolve
+ * the repeated hour of daylight saving time.
  */
 class RowOrder {
   readonly hours = new RepeatedHours();

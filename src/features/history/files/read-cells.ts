@@ -43,8 +43,9 @@ interface Tally {
 }
 
 /**
- * Parses the values that a file stores as strings. First pass every cell to `learn`. `type` is empty unless the row
- * specifies one.
+ * Parses the value cells of a file for `scalebus readings import`. The meaning of a cell can depend on the others:
+ * `1.250` may have a decimal point or a thousands separator. So first pass every cell to `learn`, and only then call
+ * `read`. `path` names the property, and `type` is empty unless the row specifies one.
  */
 export class ValueReader {
   readonly #numbers: TableNumbers;

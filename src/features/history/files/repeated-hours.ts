@@ -3,6 +3,7 @@ export type RepeatedHour = 'first' | 'second';
 
 interface Row {
   readonly line: number;
+  /** The local date and time, in milliseconds, read as if it were UTC. */
   readonly clockMs: number;
 }
 
@@ -25,8 +26,9 @@ const seriesMax = 1_000_000;
 const strayStepsMax = 0.1;
 
 /**
- * Resolves ambiguous local times at the end of daylight saving time, from the order of the rows of each series, which
- * may be ascending or descending.
+ * Resolves ambiguous local times in an imported file. At the end of daylight saving time, a time such as 02:30 occurs
+ * twice. This decides which one a row means from the order of the rows of its series (a device, or one of its
+ * properties), which may be ascending or descending.
  */
 export class RepeatedHours {
   readonly #series = new Map<string, Series>();

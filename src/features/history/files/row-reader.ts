@@ -42,7 +42,10 @@ export interface ReadingsFile {
 
 type ValueCell = readonly [path: string, cell: unknown, type: string];
 
-/** Converts the rows of one file to points. First pass every row to `learn`. */
+/**
+ * Converts the rows of one file to points for `scalebus readings import`. A point has the values of one device at one
+ * time. First pass every row to `learn`, which detects the formats of times and numbers, and only then call `read`.
+ */
 export class RowReader {
   readonly times: TimeReader;
   readonly values: ValueReader;

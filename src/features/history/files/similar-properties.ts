@@ -5,8 +5,8 @@ import { pairToFlag } from './file-options.js';
 import { toKey } from './time-columns.js';
 
 /**
- * Returns a warning for each column, such as `CO2 (ppm)`, that resembles the name or title of a declared property that
- * the file does not have.
+ * Helps to catch misnamed columns in `scalebus readings import`. Returns a warning for each column, such as
+ * `CO2 (ppm)`, that resembles the name or title of a property that the product declares and the file does not have.
  */
 export function describeSimilarProperties(columns: readonly FileColumn[], product: ProductModel): readonly string[] {
   const { properties = {} } = product;

@@ -1,8 +1,11 @@
 /**
- * Matches a separator inside a cell that is followed by the start of a formula. A spreadsheet evaluates a cell that
- * begins with `=`, and converts one that looks like a number or a date. A leading apostrophe prevents both. It may also
- * split cells at semicolons, tabs and line breaks, regardless of our quotes, so a formula after one of these needs an
- * apostrophe too.
+ * Protects the strings in CSV files from spreadsheets. A spreadsheet evaluates a cell that begins with `=`, and
+ * converts one that looks like a number or a date. A leading apostrophe prevents both.
+ */
+
+/**
+ * Matches a separator inside a cell that is followed by the start of a formula. A spreadsheet may split cells at
+ * semicolons, tabs and line breaks, regardless of our quotes, so a formula after one of these needs an apostrophe too.
  */
 const innerStart = /([;\t\r\n])(?=[=+\-@'"])/g;
 const plainText = /^(?!(?:true|false)$)\p{L}(?:.*\S)?$/isu;

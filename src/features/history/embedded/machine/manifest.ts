@@ -1,6 +1,8 @@
 /**
- * The manifest of an embedded history, which is stored like an LSM tree, and pure functions on it.
+ * The manifest of an embedded history, and pure functions on it. Such a history stores the data of devices in streams
+ * on the nodes, like an LSM tree, and its manifest lists what is stored.
  *
+ * - The *inbox* is the stream that records incoming reports until they are flushed.
  * - A *block* is encoded data of one day and device. A *page* is a stream record with several blocks.
  * - A *table* is an immutable, sorted list of pages with an index. A *run* is a list of tables with disjoint key
  *   ranges.
@@ -120,8 +122,8 @@ export interface Manifest {
   /** Raw readings before this day may have been deleted, so only the hourly summaries are authoritative. */
   readonly goneBeforeDay: number;
   /**
-   * The rank at which `goneBeforeDay` last advanced. Before that day, only tables of a higher rank have valid readings,
-   * because what overwrote the readings of the others may have been deleted.
+   * The rank at which `goneBeforeDay` last advanced. Before that day, only tables of a higher rank have valid readings.
+   * A reading in an older table may have been overwritten by one that has since been deleted.
    */
   readonly goneRank?: number;
   readonly gaps: readonly HistoryGap[];

@@ -1,9 +1,13 @@
-/** The binary format of pages and their indexes; see docs/reference/formats.md. */
+/**
+ * The binary format of the tables of an embedded history, as specified in docs/reference/formats.md. A *block* is
+ * encoded data of one key: a day and a device. A *page* is a stream record with several blocks. A table is a series of
+ * pages in key order, and its *index* lists them.
+ */
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 import { ClusterError } from '../../../../base/errors.js';
 import { type BlockKey, compareKeys, dayMs } from './manifest.js';
 
-/** Encoded data of one key. Within a run, the blocks of a key are in time order. */
+/** Encoded data of one key. Consecutive blocks with the same key are in time order. */
 export interface Block extends BlockKey {
   readonly firstMs: number;
   readonly lastMs: number;

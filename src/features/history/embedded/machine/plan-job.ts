@@ -1,13 +1,18 @@
 /**
- * The compaction policy of an embedded history: a pure function that chooses the leader's next job. `manifest.ts`
- * defines the terms.
+ * The compaction policy of an embedded history, which is stored like an LSM tree: a pure function that chooses the
+ * leader's next job.
+ *
+ * Data is stored in immutable *tables*. A *run* is a list of tables with disjoint key ranges, and its *rank* is the
+ * number of the newest flush in it. A *space* is the kind of data in a table. A *shelf* is a stream that stores tables,
+ * and can only delete its oldest records. Flushes write to the shelf `young`. *Settling* moves past days from there to
+ * `days`, and writes their hourly summaries to `hours`.
  *
  * `planJob` considers, in this order:
- * 1. jobs that free space, if others are waiting for it;
+ * 1. jobs that free disk space, if others are waiting for it;
  * 2. settling young readings whose day has left the retention;
  * 3. settling past days;
  * 4. merging young runs, expiry, and merging settled runs;
- * 5. erasure, and moving tables to reclaim dead space.
+ * 5. erasure, and moving tables to reclaim the disk space of replaced (dead) data.
  *
  * Up to `runningMax` jobs run concurrently, never on the same table. At most one of them settles or works on settled
  * tables.
@@ -38,7 +43,7 @@ export interface Job {
 export interface PlanState extends HistoryRetention {
   readonly manifest: Manifest;
   readonly running: readonly Job[];
-  /** The time by which data expires, from `cautiousMs`. */
+  /** The time by which data expires. It comes from `cautiousMs`, so that a wrong clock does not expire data early. */
   readonly nowMs: number;
   /**
    * The time that decides which days are over. `nowMs` cannot: while a clock is known to be behind, it would put today
@@ -67,7 +72,7 @@ const runningMax = 3;
 /** How long after its end a day is still open, since its reports keep arriving for a while. */
 const graceMs = 600_000;
 /**
- * When past days are settled: once their young tables have `settleBytesMin` and no new one came for `quietMs`, as when an
+ * Past days are settled once their young tables have `settleBytesMin` and no new one has come for `quietMs`, as when an
  * import pauses. A few late reports instead wait for others, up to `waitMaxMs`.
  */
 const quietMs = 60_000;
