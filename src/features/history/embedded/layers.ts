@@ -20,8 +20,8 @@ export interface LayerChunk<Row> {
 export type Layer<Row> = () => Promise<LayerChunk<Row> | undefined> | LayerChunk<Row> | undefined;
 
 /**
- * Returns the rank (the number of the flush) at which a device was last removed, or 0 if it never was. A table's blocks
- * of that device are void if the table's `purged` is lower.
+ * Returns the rank (the number of the flush) at which a device was last removed, or 0 if no table has removed data of
+ * it. A table's blocks of that device are void if the table's `purged` is lower.
  */
 export type RemovalOf = (device: string) => number;
 

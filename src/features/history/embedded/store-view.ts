@@ -42,8 +42,8 @@ export class StoreView {
   }
 
   /**
-   * Returns the rank (the number of the flush) at which a device was last removed: 0 if it never was, and `Infinity` if
-   * the removal is not flushed yet.
+   * Returns the rank (the number of the flush) at which a device was last removed. It is `Infinity` if the removal is
+   * not flushed yet, and 0 if no table has removed data of the device.
    */
   readonly removalOf: RemovalOf = (device) => {
     return this.fresh.some(({ removed }) => removed.has(device)) ? Infinity : (this.#index.removals.get(device) ?? 0);

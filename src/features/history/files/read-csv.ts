@@ -14,7 +14,10 @@ export interface CsvSource {
   read(pass: Pass): AsyncIterable<Uint8Array>;
   /** Number of characters after which a `survey` pass ends. */
   readonly surveyLength?: number;
-  /** See `NumberHints.exact`. */
+  /**
+   * For a converted workbook, the values of its numeric cells. They always use a decimal point, so they say nothing
+   * about the number format of its text cells.
+   */
   readonly exact?: ReadonlySet<string>;
 }
 
