@@ -1,3 +1,8 @@
+/**
+ * Detects which columns of an imported table of readings hold the time of each row. Such files come from loggers and
+ * spreadsheets in many languages, so the detection uses both the column titles and the first rows. In the names here, a
+ * "clock" is a column that has only the time of day, such as `08:15`.
+ */
 import { findTimeOfDay, isDateCell } from '../../../config/table-dates.js';
 import { ClusterError } from '../../../base/errors.js';
 
@@ -56,8 +61,8 @@ export function isTimeCount(cell: string): boolean {
 }
 
 /**
- * Finds the time columns: by the `named` titles, then by a title such as `time`, and then by the cells. Throws
- * `invalid-value` unless there is exactly one match.
+ * Finds the time columns: by the titles that the user has `named` with `--time-column`, then by a title such as `time`,
+ * and then by the cells. Throws `invalid-value` unless there is exactly one match.
  */
 export function findTimeColumns(head: TableHead, named: readonly string[] = []): TimeColumns {
   const { titles } = head;

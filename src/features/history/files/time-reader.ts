@@ -36,15 +36,22 @@ const titleZone = /(?:^|[\s_,([])((?:UTC|GMT) ?(?:[+-][\d:]{1,5})?)(?:[)\]]|[ _]
 const knownDaysMax = 36_500;
 
 /**
- * Parses the times of the rows of one file. First pass every row to `learn`, because formats such as the order of day
- * and month can only be inferred from the whole column.
+ * Parses the time of each row of a file whose readings are imported into a history. A time may be a date, an epoch
+ * timestamp or a spreadsheet's day number, and its time of day may be in a second column. A "bare hour" is a time of
+ * day without minutes, such as `15`.
+ *
+ * First pass every row to `learn`, because formats such as the order of day and month can only be inferred from the
+ * whole column.
  */
 export class TimeReader {
   readonly #options: FileOptions;
   readonly #timeIndex: number;
+  /** The index of the separate time-of-day column, or -1 if there is none. */
   readonly #clockIndex: number;
+  /** True if the column title ends in `ms`, so that numeric times are always milliseconds. */
   readonly #isMs: boolean;
   readonly #dates: DateColumn;
+  /** The spreadsheet's day number for 1970-01-01. Undefined unless `--date-format` names a spreadsheet date system. */
   readonly #epochDay: number | undefined;
   readonly #zone: Zone | undefined;
   /** True if some numeric time cannot be a `compactDate`. All numeric times are then read as epoch timestamps. */
@@ -112,7 +119,7 @@ export class TimeReader {
     return `${date.replace(midnight, '')} ${findClockCell(this.#hasHours ? `${clock}:00` : clock) ?? clock}`;
   }
 
-  /** Throws `invalid-value`. */
+  /** Parses the time of a row. Throws `invalid-value`. */
   read(cells: readonly unknown[]): RowTime {
     const dateMs = findDateMs(cells[this.#timeIndex]);
     if (dateMs !== undefined) return { timesMs: [dateMs] };

@@ -7,11 +7,15 @@ import { toCell } from './write-csv.js';
 /** The number of columns that Excel can open, minus those for the device and the time. */
 const propertiesMax = 16_382;
 
-/** Formats a CSV file with one line per point, and one column per property. */
+/**
+ * Formats exported readings as a "wide" CSV file, with one column per property and one line per point (the readings of
+ * a device at one time). The header needs all properties, so the export takes two passes: `learn`, and then `toHeader`
+ * and `toRows`.
+ */
 export class WideTable {
   /**
-   * Whether each property has numbers. In such a column, an import only accepts a string that starts with an
-   * apostrophe.
+   * The property paths, each with whether it has any number. In such a column, an import only accepts a string that
+   * starts with an apostrophe.
    */
   readonly #columns = new Map<string, boolean>();
   #paths: readonly string[] = [];

@@ -1,3 +1,7 @@
+/**
+ * Formats the readings of a history export as CSV that a spreadsheet can open and an import can read back. A point is
+ * the readings of one device at one time.
+ */
 import { timeToText } from '../../../base/date-text.js';
 import type { HistoryPoint, HistoryValue } from '../api.js';
 import { protectText } from './spreadsheet-text.js';

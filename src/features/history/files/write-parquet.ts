@@ -29,7 +29,10 @@ type ColumnName = (typeof columns)[number]['name'];
 const groupRowsMax = 100_000;
 const groupTextLengthMax = 32_000_000;
 
-/** Yields the bytes of a Parquet file in chunks. Only one row group is in memory at a time. */
+/**
+ * Exports points (the readings of a device at one time) as a Parquet file with one row per reading. Yields its bytes in
+ * chunks, so that only one row group is in memory at a time.
+ */
 export async function* pointsToParquet(batches: AsyncIterable<readonly HistoryPoint[]>): AsyncGenerator<Uint8Array> {
   const bytes = new ByteWriter();
   const schema = [{ name: 'readings', num_children: columns.length }, ...columns];

@@ -46,8 +46,9 @@ const offsetHours: ReadonlyMap<string, readonly number[]> = new Map(
 );
 
 /**
- * Converts a wall-clock time with an abbreviation such as `CET` to UTC. The zone must confirm the offset, because `CST`
- * has several meanings, and some programs write `EST` in summer too. Throws `invalid-value`.
+ * Converts an imported wall-clock time with an abbreviation such as `CET` to UTC. `clockMs` is that time read as if it
+ * were UTC, and `offsetAt` gives the offsets of the import's time zone, if it has one. That zone must confirm the
+ * offset, because `CST` has several meanings, and some programs write `EST` in summer too. Throws `invalid-value`.
  */
 export function toAbbreviatedTime(clockMs: number, abbreviation: string, offsetAt: Offsets | undefined): number {
   const hours = offsetHours.get(abbreviation.toUpperCase());

@@ -1,3 +1,8 @@
+/**
+ * Turns the properties of a device report into readings, the scalar values that a history stores. Each reading is named
+ * by its path: `{ motor: { rpm: 900 } }` gives the reading `motor.rpm`. Values beyond `readingLimits` are dropped and
+ * counted.
+ */
 import { isDate } from '../../../base/data.js';
 import { isLongInteger } from '../../../base/parse-json.js';
 import { hasFields, keyToPath } from '../../../base/value-paths.js';
@@ -82,6 +87,7 @@ function addValue(readings: Readings, path: string, given: unknown): void {
   readings.count += 1;
 }
 
+/** Converts a value to the type of a reading. Returns NaN, which `findStorable` rejects, if that is impossible. */
 function toValue(value: unknown): HistoryValue {
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return value;
   // JSON readers turn a long integer into a string. Convert it back, so that it still counts as a meter reading.

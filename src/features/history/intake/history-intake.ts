@@ -1,3 +1,8 @@
+/**
+ * Converts the bus events of devices to the rows that a history stores, for both the embedded store and external
+ * databases. There are two kinds of rows. A point has the property values (readings) of one device at one time. An
+ * entry is an item in a device's timeline: an event, a command, a connection change or an alarm change.
+ */
 import { isDate } from '../../../base/data.js';
 import { readField } from '../../../base/errors.js';
 import { findIsoTimeMs } from '../../../base/time/epoch.js';
@@ -33,7 +38,7 @@ export interface EventRows {
   readonly entries: readonly HistoryEntry[];
 }
 
-/** Selects the events that an intake accepts, and receives its losses. */
+/** Selects the events that an intake accepts, and is notified of the data that it drops. */
 export interface IntakeOptions {
   readonly tenant: string | undefined;
   /**
@@ -190,6 +195,7 @@ function valueOf(kind: HistoryEntryKind, value: Readonly<Record<string, unknown>
 interface EntryValue {
   /** A JSON value. Long integers are strings. */
   readonly value: unknown;
+  /** True if the value was too large, and some or all of it is omitted. */
   readonly isCut: boolean;
 }
 

@@ -9,7 +9,10 @@ export interface HistoryScope {
    * device.
    */
   readonly products?: readonly string[] | undefined;
-  /** Topic prefixes of edges, such as `/hall1`. Topics without a prefix are always selected. */
+  /**
+   * Topic prefixes, such as `/hall1`, under which the events of edges (remote nodes that send to this cluster) arrive.
+   * Topics without a prefix are always selected.
+   */
   readonly prefixes?: readonly string[] | undefined;
 }
 

@@ -4,8 +4,9 @@ import { HistoryIntake, type IntakeOptions } from './history-intake.js';
 import { historyMetrics } from '../history-metrics.js';
 
 /**
- * Creates the intake of a history, which counts and logs what it cannot store. `owns` returns whether the history
- * currently records a product.
+ * Creates the intake of a history, which converts bus events to the rows that the history stores. What it cannot store
+ * is counted in a metric and logged. `owns` returns whether the history currently records a product, and `isTooOld`
+ * whether a time is already outside its retention.
  */
 export function openIntake(
   host: FeatureHost,

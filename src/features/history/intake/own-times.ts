@@ -23,12 +23,16 @@ export interface OwnTime {
 }
 
 /**
- * Assigns times to events that have none. A reading overwrites one with the same time, so each event of a burst gets
- * its own millisecond. The times are deterministic given the sequence of records: a reader that starts from the result
- * of `save` assigns the same ones again.
+ * Assigns timestamps to device events that have none, before a history stores them. A reading overwrites one with the
+ * same time, so each event of a burst gets its own millisecond: three reports recorded at time t get t, t + 1 and t + 2.
+ *
+ * The times are deterministic given the sequence of records. The embedded store writes the result of `save` with each
+ * commit of its files, so a reader that resumes from there assigns the same times again.
  */
 export class OwnTimes {
+  /** The last time assigned to each series, by the hash of its name. */
   readonly #last = new BoundedMap<number, number>(seriesMax);
+  /** The time assigned to each recent record, by its id. */
   readonly #ofId = new BoundedMap<string, number>(idsMax);
   #recordedMs = -Infinity;
 

@@ -3,7 +3,10 @@ import { isWellFormed, utf8Length } from '../../../base/text.js';
 import { findShortJson } from '../../../io/codec/json-writer.js';
 import type { HistoryValue } from '../api.js';
 
-/** Limits that every kind of store can meet. */
+/**
+ * Limits on the data of a history, chosen so that every kind of store can meet them. A reading is one value of a device
+ * property, which is named by a dotted path. An entry is an item in a device's timeline, such as an event or a command.
+ */
 export const readingLimits = {
   /** Maximum number of readings in one report. */
   readingsMax: 2000,

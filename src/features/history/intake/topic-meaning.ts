@@ -3,9 +3,15 @@ import { segmentToText, topicToSegments } from '../../../base/topic.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { HistoryEntryKind } from '../api.js';
 
-/** The kind and the device of the events on a topic. */
+/**
+ * What a topic says about its events: which device they belong to, and as what kind of data a history stores them. For
+ * example, `/device/boiler/7/online` is a `connection` entry named `online` of the device `boiler/7`.
+ */
 export interface TopicMeaning {
-  /** `points` are readings that were written at an edge. */
+  /**
+   * `points` is a batch of readings that were given to `write` at an edge, a remote node that sends its data to this
+   * cluster.
+   */
   readonly kind: 'report' | 'points' | HistoryEntryKind;
   /** The product's cluster-wide name, including any tenant. Empty for an alarm without a device. */
   readonly product: string;

@@ -1,4 +1,8 @@
-/** The inbox records in which `write` stores points. */
+/**
+ * Encodes and validates the points that programs give to a history's `write`. A point has the readings of one device at
+ * one time. The embedded store first appends them to its inbox, the stream in which incoming data waits to be stored.
+ * At an edge, a remote node that sends its data to a hub cluster, each record has the points of one device.
+ */
 import { readField } from '../../../base/errors.js';
 import { busRootOf, findTenant, toOwnName } from '../../../base/tenant-names.js';
 import { topicSegment } from '../../../base/topic.js';

@@ -1,3 +1,8 @@
+/**
+ * Accumulates the aggregates of a history query, such as the mean or the maximum of each period. A series is one
+ * property of one device, or of a group of devices. Most aggregates are computed from summaries, which are the count,
+ * sum, extremes, and first and last reading of one device in one period.
+ */
 import type { HistoryAggregate, HistoryValue } from '../api/history-data.js';
 import type { DeviceSummaries } from '../history-store.js';
 import type { SeriesResults } from './series-results.js';
@@ -145,6 +150,7 @@ function createRatios(sums: NumberCells, weights: NumberCells): AggregateCells {
 
 /**
  * Creates the cells of a percentile, which interpolates linearly between two readings, like SQL's `percentile_cont`.
+ * `NaN` stands for readings whose values are unknown, and makes their period a gap.
  */
 function createPercentiles(length: number, fraction: number): AggregateCells {
   const cells = createGaps<number[]>(length);

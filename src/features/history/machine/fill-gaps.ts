@@ -13,8 +13,10 @@ const additiveAggregates: ReadonlySet<HistoryAggregate> = new Set([
 export const filledFromBefore: ReadonlySet<HistoryAggregate> = new Set(['min', 'max', 'mean', 'first', 'last']);
 
 /**
- * Fills the gaps in `values` in place. With any fill except `empty`, the gaps of `additiveAggregates` become 0. `previous` leaves
- * the gaps before the first value. `linear` only interpolates between two numbers, by the start times of the periods.
+ * Applies the `fill` option of a history query in place. `values` has one aggregate for each period, and `null` for a
+ * gap, which is a period without readings. With any fill except `empty`, the gaps of `additiveAggregates` become 0.
+ * `previous` leaves the gaps before the first value. `linear` only interpolates between two numbers, by the start times
+ * of the periods.
  */
 export function fillGaps(
   values: (HistoryValue | null)[],

@@ -10,6 +10,7 @@ export const heldMsMax: number = 64 * 24 * hourMs;
 export interface HeldPlan extends Periods {
   /** The current time. No value holds beyond it. */
   readonly nowMs: number;
+  /** The value whose duration `hoursInState` measures, as a string. Undefined means any non-zero value. */
   readonly state: string | undefined;
 }
 
@@ -19,7 +20,10 @@ export function isConstant({ count, numbers, min, max }: Summary): boolean {
 }
 
 /**
- * Computes the time-weighted aggregates of one property of one device, in which each reading holds until the next one.
+ * Computes the time-weighted aggregates of a history query, such as `timeMean` and `hoursInState`, for one property of
+ * one device. Each reading "holds", which means that it counts as the property's value until the next reading.
+ * `SeriesCalculator` feeds it summaries, which are the statistics (count, sum, extremes, first and last) of one or more
+ * consecutive readings.
  */
 export class HeldValue {
   readonly #plan: HeldPlan;
@@ -71,6 +75,10 @@ export class HeldValue {
     return (1 - mean) * this.#shareOf(off) + mean * this.#shareOf(on);
   }
 
+  /**
+   * Adds a time span to the periods that it overlaps. `number` is the value during the span, or `undefined` for a
+   * string. `share` is the fraction of the span that was spent in the queried state.
+   */
   #hold(fromMs: number, toMs: number, number: number | undefined, share: number): void {
     const plan = this.#plan;
     const { integral, hours, hoursInState, sumOfLast } = this.#results;

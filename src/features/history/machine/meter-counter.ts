@@ -1,3 +1,8 @@
+/**
+ * A meter is a device property that counts upwards, such as the kWh of an electricity meter. A step is its rise from
+ * one reading to the next. It is steady after a long run of positive readings without a fall. A summary has the
+ * statistics of consecutive readings (count, extremes, first and last), but not the readings themselves.
+ */
 import { advance, isNear, type Meter, undo } from '../api/machine/meter.js';
 import { hourMs } from './periods.js';
 import { type Amounts, periodOf, type Periods } from './series-results.js';
@@ -27,7 +32,10 @@ export class MeterCounter {
   readonly #periods: Periods;
   readonly #increase: Amounts;
   readonly #run = new SteadyRun();
-  /** State of the fall detection. Undefined before the first number, and after a `replacedMarker` marker. */
+  /**
+   * State of the fall detection. Undefined before the first number, and after `replacedMarker`, the reading that marks
+   * the replacement of a meter.
+   */
   #meter: Meter | undefined;
   /** `#meter.from` with full precision, which a long integer loses as a `number`. */
   #exact: number | bigint = 0;
@@ -155,7 +163,10 @@ export class MeterCounter {
     this.#highRestarts += Number(this.#isLastHigh);
   }
 
-  /** If the meter is steady, makes it count from its last reading, and forget any total from before a restart. */
+  /**
+   * If the meter is steady, makes it count from its last reading, and forget any total from before a restart. `period`
+   * is -1 before the range, and the number of periods after it.
+   */
   #followRun(meter: Meter, period: number, number: number | bigint): void {
     const { last } = this.#run;
     if (!this.#run.isSteadyAt(number)) {

@@ -1,3 +1,7 @@
+/**
+ * Divides the time range of a history query into periods, the buckets for which aggregates are computed. A period has a
+ * fixed length, or is a calendar day, week or month in a time zone.
+ */
 import { timeToDate } from '../../../base/date-text.js';
 import { ClusterError } from '../../../base/errors.js';
 import { finishNow, type Sliced } from '../../../base/time/slices.js';

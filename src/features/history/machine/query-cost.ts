@@ -1,6 +1,10 @@
 import { ClusterError } from '../../../base/errors.js';
 
-/** Limits on the cost of one aggregate query. */
+/**
+ * Limits on the cost of one aggregate query of a history, so that no query exhausts the memory or the CPU of a node. A
+ * result has one value for each period (time bucket), series (a property of a device or of a group) and aggregate (such
+ * as `mean`).
+ */
 export const historyLimits = {
   /** Periods of a fixed length. Enough for a month of minutes. */
   periodsMax: 50_000,
@@ -9,9 +13,9 @@ export const historyLimits = {
    * compute.
    */
   calendarPeriodsMax: 4000,
-  /** Series times aggregates. */
+  /** Maximum of the number of series multiplied by the number of aggregates. */
   seriesMax: 100_000,
-  /** Periods times series times aggregates. */
+  /** Maximum number of values in a result: periods multiplied by series and by aggregates. */
   valuesMax: 1_000_000,
   /** Bytes of readings and hourly summaries that the embedded store reads. */
   scanBytesMax: 268_435_456,
@@ -27,7 +31,9 @@ export const historyLimits = {
    * properties that are not meters.
    */
   meterReadingsMax: 1_000_000,
-  /** Readings times percentiles. The readings are sorted synchronously. */
+  /**
+   * Maximum of the number of readings multiplied by the number of percentiles. The readings are sorted synchronously.
+   */
   percentileReadingsMax: 500_000,
   /** Total characters of the strings in a result. At three bytes each, the result still fits into a message. */
   textLengthMax: 10_000_000,

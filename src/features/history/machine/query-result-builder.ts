@@ -21,11 +21,15 @@ export interface QueryResultPlan {
 const cellsBytes = 1024;
 const periodBytes = 32;
 
+/** The accumulators of one series by aggregate. Each has one cell per period. */
 type SeriesCells = ReadonlyMap<HistoryAggregate, AggregateCells>;
 
 /**
- * Combines the summaries of devices into the series of a query result. Memory use grows with the size of the result,
- * not with the number of devices in a group.
+ * Builds the result of an aggregate query of a history. `AggregateReader` feeds it summaries, which are the statistics
+ * of one property of one device in one period. It combines them into series, one for each property of each group. A
+ * group is a single device, all devices, or the devices with the same label value, as the query's `by` says.
+ *
+ * Memory use grows with the size of the result, not with the number of devices in a group.
  */
 export class QueryResultBuilder {
   readonly #plan: QueryResultPlan;
@@ -33,6 +37,7 @@ export class QueryResultBuilder {
   readonly #groups = new Map<string, Map<string, SeriesCells>>();
   /** For each series that may begin with a gap, the last period before the range that has readings. */
   readonly #before = new Map<SeriesCells, { readonly startMs: number; readonly cells: SeriesCells }>();
+  /** The number of series so far. */
   #series = 0;
   /** Number of readings that are held for percentiles. */
   #numbers = 0;

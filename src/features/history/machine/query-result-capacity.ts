@@ -10,8 +10,8 @@ interface OpenResult {
 const exemptBytes = 262_144;
 
 /**
- * Limits the heap of the query results that a node builds concurrently. The largest one may always continue, and the
- * others together get a fixed share of the heap.
+ * Limits the heap of the history query results that a node builds concurrently. The largest one may always continue,
+ * and the others together get a fixed fraction of the heap. A query that exceeds it fails, and can be retried later.
  */
 export class QueryResultCapacity {
   readonly #bytesMax: number;

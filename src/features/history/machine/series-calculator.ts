@@ -7,7 +7,10 @@ import { startSummary, type Summary } from './summary.js';
 
 /** What the requested aggregates need beyond the summary of each period. */
 export interface SeriesNeeds {
-  /** The corrected increase of a meter. */
+  /**
+   * Whether the increase of a meter (a property that counts upwards) is needed, corrected for restarts and wrong
+   * readings.
+   */
   readonly meter: boolean;
   /** The last reading of each period, and the last one before the range. */
   readonly held: boolean;
@@ -28,7 +31,12 @@ export function toNeeds(aggregates: readonly HistoryAggregate[]): SeriesNeeds {
 }
 
 /**
- * Calculates the aggregates that cannot be derived from the summary of a period alone, for one property of one device.
+ * Calculates the aggregates of a history query that depend on single readings or on their order: `increase`,
+ * time-weighted aggregates and percentiles. One instance handles one series, which is one property of one device.
+ *
+ * Its input is summaries, the statistics (count, sum, extremes, first and last) of consecutive readings, because they
+ * are cheaper to read. The caller uses `findCoarse` to learn which of them need finer data, passes everything to `add`,
+ * and then calls `finish`.
  */
 export class SeriesCalculator {
   readonly #plan: HeldPlan;
@@ -50,12 +58,15 @@ export class SeriesCalculator {
     return this.#isExact;
   }
 
-  /** See `MeterCounter.hasHighRestart`. */
+  /** True if a fall of the meter was counted as a restart, although its next reading was implausibly far above 0. */
   get hasHighRestart(): boolean {
     return this.#meter?.hasHighRestart ?? false;
   }
 
-  /** See `MeterCounter.wasSteady`. */
+  /**
+   * Whether the meter had a long run without a fall on this side of the range, so that readings further out cannot
+   * change the result.
+   */
   wasSteady(side: 'before' | 'after'): boolean {
     return this.#meter?.wasSteady(side) ?? true;
   }

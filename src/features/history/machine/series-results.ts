@@ -1,6 +1,6 @@
 import { findPeriod } from './periods.js';
 
-/** A range, and the starts of its periods. */
+/** The time range of a history query, and the starts of its periods, the buckets for which aggregates are computed. */
 export interface Periods {
   readonly fromMs: number;
   /** Exclusive. */
@@ -42,7 +42,10 @@ export class Amounts {
   }
 }
 
-/** The aggregates of one series that depend on the sequence of its readings, and not on each period alone. */
+/**
+ * The results of `SeriesCalculator` for one property of one device: the aggregates that depend on the sequence of its
+ * readings, and not on each period alone.
+ */
 export class SeriesResults {
   readonly increase = new Amounts();
   readonly integral = new Amounts();

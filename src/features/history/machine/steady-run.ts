@@ -1,3 +1,9 @@
+/**
+ * Detects when a meter, a device property that counts upwards, has risen for long enough to be trusted. The `increase`
+ * aggregate corrects restarts and wrong readings by their neighbours, so a query must read beyond its range, and this
+ * decides how far. A step is a rise from one reading to the next. A summary has the statistics of consecutive readings,
+ * but not the readings themselves.
+ */
 import type { Summary } from './summary.js';
 
 /** Number of previous steps that a meter uses to classify a reading. */
@@ -78,7 +84,10 @@ export function falls(summary: Summary): boolean {
   return min < max && Math.abs(sumFallen(summary)) > 1e-9 * Math.max(Math.abs(Number(min)), Math.abs(Number(max)));
 }
 
-/** The sum of the numbers from which the meter fell within a summary. See `Summary.increase`. */
+/**
+ * The sum of the numbers from which the meter fell within a summary. `increase` counts each fall as a restart at 0, so
+ * it exceeds the difference between the last and the first number by exactly this sum.
+ */
 export function sumFallen({ increase, firstNumber, lastNumber }: Summary): number {
   return increase - (Number(lastNumber) - Number(firstNumber));
 }

@@ -1,8 +1,8 @@
 import type { HistoryValue } from '../api/history-data.js';
 
 /**
- * Statistics of the readings of one property of one device in a period, from which aggregates are computed. Adjacent
- * summaries can be joined.
+ * Statistics of the readings of one property of one device in a period. History stores return them instead of single
+ * readings, and queries compute their aggregates from them. Adjacent summaries can be joined.
  */
 export interface Summary {
   /** Number of readings of any type; at least 1. */
@@ -22,8 +22,8 @@ export interface Summary {
   firstNumber: number | bigint;
   lastNumber: number | bigint;
   /**
-   * The sum of `meterStep` from `firstNumber` to `lastNumber`. It exceeds their difference by the sum of the numbers
-   * that preceded a fall.
+   * The consumption if the property is a meter, which counts upwards: the sum of `meterStep` from `firstNumber` to
+   * `lastNumber`. It exceeds their difference by the sum of the numbers that preceded a fall.
    */
   increase: number;
 }

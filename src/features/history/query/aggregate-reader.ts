@@ -41,9 +41,10 @@ const bufferedBytesMax = 256_000_000;
 const batchDevicesMax = 1024;
 
 /**
- * Reads the data of one aggregate query from its stores, and adds it to an `QueryResultBuilder`. `HistoryQueries` creates
- * one per query. It requests only summaries and readings, so all stores give the same results, including those on nodes
- * of an earlier release.
+ * Reads the data of one aggregate query from the stores of the histories, and adds it to a `QueryResultBuilder`.
+ * `HistoryQueries` creates one per query. A series is one property of one device, and a summary has the statistics of
+ * its readings in one period (time bucket). The reader requests only summaries and readings, so all stores give the
+ * same results, including those on nodes of an earlier release.
  *
  * Aggregates that follow from the summary of a period are streamed straight into the builder. For the others, and for
  * filling gaps, it processes the devices in batches that fit into memory:
@@ -51,7 +52,8 @@ const batchDevicesMax = 1024;
  * 2. It searches for the readings around the range that affect the result (`#searchOutsideRange`).
  * 3. It runs a `SeriesCalculator` for each series, and fetches finer data where a summary is too coarse (`#add`).
  *
- * Fetching finer data has a budget. When that is used up, the query does not fail: its result has estimates and a note.
+ * Fetching finer data has a budget. When that is used up, the query does not fail: its result has estimates, and a note
+ * that explains this to the user.
  */
 export class AggregateReader {
   readonly #plan: AggregatePlan;
@@ -61,12 +63,13 @@ export class AggregateReader {
   readonly #needs: SeriesNeeds;
   /** Whether any aggregate needs a `SeriesCalculator`. */
   readonly #needsCalculator: boolean;
+  /** The fill mode, if it needs readings from before the range. Otherwise undefined. */
   readonly #fill: SearchPlan['fill'];
   /** Number of single readings that the query may read. */
   readonly #budget: number;
   /** The part of the budget that is used, in readings. Requests and hourly summaries are converted to readings. */
   #spent = 0;
-  /** Readings times percentiles, summed over all series so far. */
+  /** The number of readings multiplied by the number of percentiles, summed over all series so far. */
   #percentileReadings = 0;
   /** Estimated heap size of the summaries that are buffered for the current batch. */
   #bufferedBytes = 0;

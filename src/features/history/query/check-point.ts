@@ -17,7 +17,10 @@ import {
   tooHeavyMessage,
 } from '../intake/reading-limits.js';
 
-/** Validates a point, and normalizes it for the stores. Throws `invalid-value`. */
+/**
+ * Validates a point (the readings of one device at one time) that was given to a history's `write`, and normalizes it
+ * for the stores. Throws `invalid-value`.
+ */
 export function checkPoint(given: unknown): HistoryPoint {
   const device = toName(readField(given, 'device'));
   const [timeMs, properties] = [readField(given, 'timeMs'), readField(given, 'properties')];

@@ -1,3 +1,8 @@
+/**
+ * Resolves the filters of a history query (product, labels, parent or names) to devices, and to the stores that have
+ * their data. A store is the storage of one history, which records certain products. It also enforces the caller's
+ * `scope`, the list of device selectors that its role permits. An undefined scope permits all devices.
+ */
 import { isLabelSelector, type Labels, selects } from '../../../cluster/access/scope.js';
 import type { CancelToken } from '../../../base/cancel.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -13,7 +18,10 @@ import type { RangeRequest } from './query-fields.js';
 export interface QueryContext {
   readonly stores: HistoryStores;
   readonly listDirectory: (query: DeviceQuery & { readonly scope?: readonly string[] }) => Promise<DevicePage>;
-  /** See `NodeDevices.changeLatest`. */
+  /**
+   * Corrects the latest values of a device in the device directory. It stores the values that `change` returns, unless
+   * newer ones have arrived.
+   */
   readonly changeLatest?: (
     device: string,
     change: (latest: readonly LastValue[]) => Promise<readonly LastValue[]>,

@@ -1,3 +1,8 @@
+/**
+ * Determines how complete the result of a history query is. A store can lag behind the reports of devices, and it
+ * deletes old data: single readings after `keepMs`, and their hourly summaries after `keepSummariesMs`. A result
+ * therefore says up to which time it is complete, and has notes, which are warnings for the user.
+ */
 import { durationToText } from '../../../config/units.js';
 import type { HistoryCompleteness } from '../api.js';
 import type { NamedStore } from '../history-store.js';

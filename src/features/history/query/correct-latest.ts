@@ -1,3 +1,11 @@
+/**
+ * Keeps the latest values of a device consistent with its history after `removeRange`. The device directory stores the
+ * latest value of each property separately, so a deleted wrong reading would otherwise still be shown.
+ *
+ * A `LastValue` is the tuple `[name, timeMs, value, isPartial, order]`. Its `order` decides which of two reports is
+ * newer, and is the tuple `[connection, arrival, arrivedMs, ownMs]`: the number of the connection, the position of the
+ * report in it, its arrival time, and the timestamp from the device.
+ */
 import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import { hasFields, keyToPath } from '../../../base/value-paths.js';
 import { type LastValue, toLastValue } from '../../devices/api/device-attributes.js';

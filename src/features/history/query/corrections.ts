@@ -1,6 +1,6 @@
 /**
- * Deletes readings, and moves the history of one device to another. These operations are validated here, and not in the
- * stores.
+ * Corrects a device history: deletes wrong readings, and moves the readings of one device to another. These operations
+ * are validated here, and not in the stores.
  */
 import { boolean, data, fields, list, text } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
@@ -61,7 +61,12 @@ export async function removeRange(given: unknown, context: QueryContext, nowMs: 
   return { readings };
 }
 
-/** Implements `History.move`. */
+/**
+ * Implements `History.move`, which moves the history of `device` to `target`. The readings of the two must not overlap
+ * in time, unless `merge` is set and `meters` is empty. `meters` names properties that count upwards. Each gets a
+ * `replacedMarker` reading between the two devices' readings, so that the jump from one counter to the other does not
+ * count as consumption.
+ */
 export async function move(given: unknown, context: QueryContext): Promise<HistoryCorrected> {
   const request = read(moveFields, given ?? {}, { of: 'move' });
   const [device, target] = [toName(request.device), toName(request.target)];

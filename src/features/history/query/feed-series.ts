@@ -1,3 +1,9 @@
+/**
+ * Fetches the detail that an aggregate query of a history needs for one series, which is one property of one device.
+ * The query first reads one summary (count, sum, extremes, first and last reading) per period. That is too coarse where
+ * the single values matter, for example for a percentile, or in a period in which a counter restarted. Finer data is
+ * expensive, so each query has a budget, measured in readings.
+ */
 import { must } from '../../../base/assert.js';
 import type { HistoryPoint } from '../api.js';
 import type { DeviceSummaries, StoreQuery, StoreSelection } from '../history-store.js';
@@ -110,6 +116,7 @@ async function splitIntoHours(
   return [...parts, summaries.slice(at)].flat();
 }
 
+/** The number of single readings that must arrive before they are fed in place of their summary. */
 function countRequired(summary: Summary | undefined): number {
   return Math.min(summary?.count ?? 0, bufferedReadingsMax);
 }

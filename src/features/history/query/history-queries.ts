@@ -1,3 +1,8 @@
+/**
+ * A history is the stored data of devices, and its store is the embedded storage or an external database. It has points
+ * (the readings of a device at one time) and entries (events, commands, connection changes and alarms). `query` returns
+ * aggregates per period, `points` and `entries` return pages of raw data, and `read` streams points.
+ */
 import type { Labels } from '../../../cluster/access/scope.js';
 import { boolean, data, fields, list, text } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
@@ -63,6 +68,7 @@ export interface HistoryQueriesDeps extends Pick<QueryContext, 'listDirectory' |
 
 /** A query whose devices and range are resolved, and whose stores have caught up. */
 interface PreparedQuery extends ChosenDevices {
+  /** The context of the running query. */
   readonly asking: QueryContext;
   readonly range: TimeRange;
   readonly completeUntilMs: number;
@@ -302,7 +308,10 @@ export class HistoryQueries {
     return { asking: context, range, completeUntilMs, ...chosen };
   }
 
-  /** Adds a note if a product with its own history still has earlier readings in the catch-all history. */
+  /**
+   * Adds a note if a product with its own history still has earlier readings in the catch-all history, which records
+   * all products that no other history lists.
+   */
   async #noteMoved(
     context: QueryContext,
     request: RangeRequest,
@@ -335,6 +344,7 @@ interface PrepareOptions {
   readonly needsLabels?: boolean;
   /** True if the query covers all devices, so that they need not be listed. */
   readonly isAll?: boolean;
+  /** The kind of data whose retention decides whether the range begins too early. The default is `readings`. */
   readonly kept?: 'readings' | 'summaries';
 }
 

@@ -5,8 +5,9 @@ import { readingLimits } from '../intake/reading-limits.js';
 import type { TimeRange } from './query-fields.js';
 
 /**
- * The position at which the next page begins. It includes the resolved range, because a relative time such as `2h`
- * moves between two pages.
+ * The position at which the next page of a history query begins. Pages list either points (readings, by device and then
+ * by time) or timeline entries (by time). The position includes the resolved range, because a relative time such as
+ * `2h` moves between two pages.
  */
 export interface PagePosition extends TimeRange {
   /** The time of the last item of the previous page. */

@@ -1,3 +1,6 @@
+/**
+ * Declares and parses the fields of history queries, which come from programs, command-line flags and URL parameters.
+ */
 import type { Resolved } from '../../../config/field.js';
 import { choice, count, data, fields, list, map, text } from '../../../config/kinds.js';
 import { findDurationMs } from '../../../config/units.js';
@@ -32,7 +35,10 @@ export const fills = ['empty', 'previous', 'linear', 'zero'] as const;
 
 const name = text({ max: 1100 });
 
-/** The fields that operations add to restrict a query to the permissions of a user. */
+/**
+ * The fields that restrict a query to the permissions of a user: the device selectors that the user's role permits
+ * (`scope`), and the tenant. The operation that handles the user's request adds them.
+ */
 export const callerShape = { scope: list(name), tenant: name };
 
 const rangeShape = {

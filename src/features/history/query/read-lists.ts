@@ -1,3 +1,7 @@
+/**
+ * Reads the raw data of a history query from its stores: points, which are the readings of a device at one time, and
+ * entries, which are the items of a device's timeline. The weight of an item is its estimated length as JSON.
+ */
 import { toJson } from '../../../base/plain-json.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type { StoreEntryQuery, StoreSelection } from '../history-store.js';
@@ -10,7 +14,10 @@ import { cutByWeight } from '../machine/cut-by-weight.js';
 export const pageWeightMax = 1_000_000;
 const batchWeightMax = 65_536;
 
-/** Reads the points of the selected devices in small batches. With `position`, it resumes after that position. */
+/**
+ * Reads the points of the selected devices in small batches, by device and then by time. With `position`, it resumes
+ * after the last point of the previous page, whose device is `position.mark`.
+ */
 export async function* readPoints(
   { cancel, pause, promised }: QueryContext,
   parts: readonly StorePart[],

@@ -1,6 +1,10 @@
 /**
- * Searches before and after the range of a query for readings that affect its aggregates: the value that holds at the
- * start, the values that fill a leading gap, and enough readings to show a steady meter.
+ * Searches before and after the range of a history query for readings that affect its aggregates: the value that holds
+ * at the start, the values that fill a leading gap, and enough readings to show a steady meter.
+ *
+ * A meter is a property that counts upwards. Whether a fall was a restart or a wrong reading depends on the readings
+ * around it, up to the nearest long run without a fall, where the meter is called steady. The search reads summaries,
+ * which are the statistics (count, extremes, first and last) of consecutive readings.
  */
 import { isSelected } from '../blocks/columns.js';
 import type { StoreSelection } from '../history-store.js';
