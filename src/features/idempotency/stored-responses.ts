@@ -69,10 +69,12 @@ const refusals = {
 
 /**
  * Runs a handler once per idempotency key across the cluster, and replays its outcome to retries. The RPC server passes
- * it every call that has such a key. `Bucket` makes the decisions, and this class does the registry I/O.
+ * it every call that has such a key. Each key has a record in the registry, and while its handler runs, also a claim:
+ * an ephemeral registry key that disappears if the node dies. Records are hashed into buckets of limited size. `Bucket`
+ * makes the decisions, and this class does the registry I/O.
  *
  * A key is in one of these states:
- * - Unknown: a call writes the record and an ephemeral claim in one commit, and then runs the handler.
+ * - Unknown: a call writes the record and the claim in one commit, and then runs the handler.
  * - Claimed: the handler is running, and retries poll until the claim is gone.
  * - Ended: the record has the outcome, which retries get until the record expires or is evicted.
  * - Lost: the claim has ended with its node's session, and there is no outcome. Retries fail.
@@ -215,8 +217,8 @@ export class StoredResponses {
   }
 
   /**
-   * Stores the outcome. Resolves on success or at the first registry error, so that the caller gets its response while
-   * the retries continue.
+   * Stores the outcome. `undefined` means that the handler has done nothing, and frees the key. Resolves on success or
+   * at the first registry error, so that the caller gets its response while the write is retried.
    */
   #end(attempt: Attempt, outcome: Outcome | undefined): Promise<void> {
     return new Promise((resolve) => void this.#store(attempt, outcome, resolve).then(resolve));

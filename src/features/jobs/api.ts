@@ -1,3 +1,9 @@
+/**
+ * The API of `node.jobs`. A job is a named kind of work that any node which defines it can do. A run is one piece of
+ * that work, started with an id or by a schedule. An attempt is one call of the handler for a run, and it "holds" the
+ * run while no other attempt may take it. A proxy is a definition of a job through which a node passes attempts to a
+ * worker in another process.
+ */
 import type { RegistryCondition } from '../../state/registry/api/registry-backend.js';
 import type { JobContract } from './define-job.js';
 import type { JobListState } from './job-states.js';

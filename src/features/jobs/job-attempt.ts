@@ -1,3 +1,9 @@
+/**
+ * A run is one piece of work of a job, and a claim is a worker's exclusive right to execute it. An attempt that does
+ * not end its run is counted in one of three ways: as a failure if the handler threw or timed out, as a handover if the
+ * worker put the run back, or as a loss if the worker disappeared. A proxy is a worker that passes its attempts to
+ * another process.
+ */
 import { toStringMap } from '../../cluster/rpc/context-meta.js';
 import { retryWhile } from '../../base/time/retry.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
@@ -36,10 +42,12 @@ const rejectedInputRetry = { countMax: 10, backoffMs: 1000, backoffMaxMs: 60_000
 
 /** A run that this node has claimed, in the registry or in a stream. */
 export interface Grant {
-  /** The claimed run. Its counts already include this attempt. */
+  /** The queue's entry for the claimed run. Its counts already include this attempt. */
   readonly head: RunHead;
+  /** The fencing token of the claim, which is higher for each later attempt. */
   readonly token: number;
   readonly session: RegistrySession;
+  /** Returns `run.condition`, a registry condition that is true only while the claim lasts. */
   readonly condition: () => RegistryCondition;
   /**
    * Stores the outcome, and invalidates `condition`. The caller retries if it rejects. Resolves with false if the claim
@@ -141,6 +149,10 @@ export class JobAttempt {
     return mayWait ? this.#deferRejectedInput(outcome.reason) : this.#failAttempt(outcome.reason);
   }
 
+  /**
+   * Isolates a run that may have crashed its earlier workers: for a limited time, this node starts no other run.
+   * Returns the function that ends the isolation, or `undefined` if the run needs none.
+   */
   #beginProbation(losses: number): (() => void) | undefined {
     const { settings, probation, name: job, logger } = this.#job;
     const durationMs = isolationMs(losses, settings.takeoversMax);

@@ -7,9 +7,15 @@ import type { Probation } from './machine/probation.js';
 import type { JobStore } from './job-store.js';
 import type { JobsDeps } from './job-deps.js';
 
-/** The state and dependencies that the worker of a job shares with its attempts. */
+/**
+ * The state and dependencies that the worker of a job shares with its attempts. The worker is the object that runs one
+ * job on this node, and an attempt is one call of its handler. A proxy is a worker that passes its attempts to another
+ * process.
+ */
 export interface JobContext extends JobsDeps, JobContract {
+  /** Shared by all jobs of the node. It stops new runs while a run that may have crashed its workers is tried alone. */
   readonly probation: Probation;
+  /** The log for the warnings about dropped outcomes and similar errors. */
   readonly faults: WarningLog;
   readonly paths: JobPaths;
   readonly settings: JobSettings;
@@ -18,5 +24,6 @@ export interface JobContext extends JobsDeps, JobContract {
   readonly workerName: string;
   /** The current concurrency. It starts as `settings.concurrency`, and only a proxy changes it. */
   concurrency: number;
+  /** Executes one attempt. Only a proxy uses `controls`, to give the run back or to report that its process is gone. */
   readonly handler: (run: ActiveJobRun, controls: Omit<ProxyRun, keyof ActiveJobRun>) => unknown;
 }

@@ -5,13 +5,16 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { QueueCalls } from './stream/queue-calls.js';
 
+/** The dependencies that all jobs of a node share. */
 export interface JobsDeps {
   readonly nodeName: string;
   readonly registry: Registry;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  /** Sends calls to the leader of the stream that stores a job's runs. */
   readonly calls: QueueCalls;
+  /** How long a stopping job waits for its handlers before it aborts them. */
   readonly drainMs: number;
   readonly contexts?: NodeContexts | undefined;
 }

@@ -1,3 +1,8 @@
+/**
+ * The registry paths of jobs, and the conversions of their stored runs. A run is one piece of work of a job. It is open
+ * until it is done or failed, and then ended. Its record is the stored JSON. Its head is the queue's small entry for
+ * it, whose `body` is that JSON. Its key is its id, escaped for use in a path.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import type { JobInfo, JobStatus } from './api.js';
@@ -49,10 +54,12 @@ export class JobPaths {
     this.moved = `${this.live}/moved`;
   }
 
+  /** The ephemeral key of a worker of a job in a stream. The worker loses its runs when this key disappears. */
   lease(worker: string): string {
     return `${this.live}/leases/${worker}`;
   }
 
+  /** An ephemeral key that backs `run.condition` for one attempt of a job in a stream. */
   fence(worker: string, fence: number): string {
     return `${this.#root}/fences/${worker}/${fence}`;
   }
@@ -65,6 +72,7 @@ export class JobPaths {
     return `${this.live}/runs/${key}`;
   }
 
+  /** The ephemeral key that says which worker executes a run in the registry. */
   claim(key: string): string {
     return `${this.run(key)}/claim`;
   }

@@ -12,7 +12,9 @@ import { createRun, type RunRecord, type ScheduleRecord } from './machine/run-re
 export interface ScheduleStep {
   readonly record?: ScheduleRecord;
   readonly run?: RunRecord;
-  /** When to check again, unless the runs change before then. */
+  /**
+   * When to check again, unless the runs change before then. `Infinity` means that only such a change needs a check.
+   */
   readonly nextMs: number;
 }
 
@@ -29,7 +31,11 @@ export function checkSchedule(
   logger.warn('a schedule is ahead of this clock: correct all clocks, then delete this key', { path });
 }
 
-/** Computes the times of a cron expression in a time zone. It has no timer; the caller polls `step`. */
+/**
+ * Decides when a job with a cron expression gets its next run. It has no timer; the caller polls `step`. The progress
+ * of the schedule is stored in a `ScheduleRecord`, whose `untilMs` is the time up to which all scheduled times are
+ * handled.
+ */
 export class JobSchedule {
   /** The expression and the time zone. It is stored, so that a changed schedule is recognized. */
   readonly plan: string;
@@ -55,6 +61,10 @@ export class JobSchedule {
     return this.#next(Math.max(untilMs, oldestMs, plan === this.plan ? 0 : this.definedAtMs));
   }
 
+  /**
+   * Returns the run that is due, if any. Several missed times give only one run, and times more than `lateMsMax` ago
+   * give none. `stored` is undefined for a new schedule.
+   */
   step(stored: ScheduleRecord | undefined, queue: JobQueue, lateMsMax: number, clock: Clock): ScheduleStep {
     const { plan } = this;
     const nowMs = clock.wallMs();

@@ -21,19 +21,23 @@ import { StreamRuns } from './stream/stream-runs.js';
 const startsBeforeMove = 100;
 
 /**
- * The runs of one job, wherever they are stored. They start out in the registry, and may move to a stream permanently.
- * Until this node knows of a move, each operation tries the registry first, and falls back to the stream if the marker
- * `moved` exists. Returned heads have their bodies loaded.
+ * Reads and changes the runs (the pieces of work) of one job, wherever they are stored. They start out in the registry,
+ * and may move permanently to a stream, which has room for many more. Until this node knows of a move, each operation
+ * tries the registry first, and falls back to the stream if the marker `moved` exists.
+ *
+ * A run is addressed by its key, which is its escaped id. It is returned as a head, the queue's entry for it, with the
+ * stored JSON loaded as its `body`. A claim is a worker's exclusive right to execute a run.
  */
 export class JobStore {
   readonly name: string;
   readonly paths: JobPaths;
+  /** The runs as keys of the registry, before a move. */
   readonly keys: RegistryRuns;
   readonly stream: StreamRuns;
   readonly cleaner: EndedCleaner;
   /**
-   * Tracks the isolated attempts of runs in the registry. It outlives the workers, because each HTTP poll is a new
-   * worker.
+   * Tracks which runs in the registry are being tried alone, because they may have crashed their workers. It outlives
+   * the workers, because each HTTP poll is a new worker.
    */
   readonly isolations: IsolationTracker = new IsolationTracker();
   readonly #deps: JobsDeps;
@@ -111,8 +115,8 @@ export class JobStore {
   }
 
   /**
-   * Invalidates `run.condition` after a claim has ended in the stream. This cannot be left to the worker, which may be
-   * paused.
+   * Deletes the registry key behind `run.condition` after a claim has ended in the stream, so that the handler's
+   * conditional writes fail. This cannot be left to the worker, which may be paused.
    */
   async endCondition({ key, claim }: RunHead): Promise<void> {
     if (claim === undefined || !this.#isMoved) return;

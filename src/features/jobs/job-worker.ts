@@ -29,9 +29,11 @@ const claimDeliveryMs = 5000;
 const catchUpMs = 5000;
 
 /**
- * Runs one job on this node. `NodeJobs` creates one worker for each definition.
+ * Runs one job on this node: it claims waiting runs, and starts a `JobAttempt`, which calls the handler, for each. A
+ * run is one piece of work, and a claim is the exclusive right to execute it, which ends with the node's registry
+ * session. `NodeJobs` creates one worker for each definition.
  *
- * The worker watches the job's registry keys, and mirrors them in a `JobBoard`. It has two modes:
+ * The worker watches the job's registry keys, and mirrors them in a `JobBoard`, "the board". It has two modes:
  * - While the runs are in the registry, its loop (`#work`) makes the commits that `findCommit` derives from the board:
  *   its own registration, scheduled runs, expired delays and claims.
  * - After the runs have moved to a stream, `StreamClaims` polls the stream's leader for claims. Attempts that were
@@ -215,9 +217,9 @@ export class JobWorker {
   }
 
   /**
-   * Stores the outcome of a run that was claimed in the registry. After a move, the claim's key serves as both fence
-   * and lease. It is therefore overwritten before the outcome, which invalidates the condition, and deleted only
-   * afterwards.
+   * Stores the outcome of a run that was claimed in the registry. After a move, the claim's key has two roles: its
+   * revision backs `run.condition`, and its existence keeps the claim alive in the stream. It is therefore overwritten
+   * before the outcome, which invalidates the condition, and deleted only afterwards.
    */
   async #settle(change: RunChange, session: RegistrySession): Promise<boolean> {
     const { store, registry, paths } = this.#job;
@@ -237,6 +239,7 @@ export class JobWorker {
     await this.#job.registry.commit({ conditions: [{ path, revision }], writes: [{ type: 'delete', path }] });
   }
 
+  /** Starts the attempt for a claim. If `isNeeded` is false, the attempt only puts the run back. */
   #begin(grant: Grant, isNeeded: boolean): JobAttempt {
     const attempt = new JobAttempt(this.#job, grant, isNeeded && this.#leaving === undefined);
     this.#activeAttempts.set(attempt, grant.session);

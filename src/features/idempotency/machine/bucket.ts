@@ -1,3 +1,9 @@
+/**
+ * The decisions behind idempotency keys, which let a retried call get the outcome of the first call instead of running
+ * the handler again. Each key has a record in the registry, and while its handler runs, also a claim, which is an
+ * ephemeral registry key. A bucket is a registry path with the records whose names hash to it. A full bucket evicts its
+ * oldest finished records, so a late retry of those calls runs the handler again. `StoredResponses` does the I/O.
+ */
 import { ClusterError, readField } from '../../../base/errors.js';
 import { utf8Length } from '../../../base/text.js';
 import type { RegistryCommit, RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
@@ -15,7 +21,9 @@ export const outcomeBytesMax = 16_384;
 const deletesMax = 32;
 
 /**
- * How a handler has ended. `text` is MessagePack in Base64 for a value, and the JSON of the wire format for an error.
+ * How a handler has ended: with a value, with an error that its contract has `declared`, with another error, or with an
+ * outcome that is too large or cannot be encoded (`not-kept`). `text` is MessagePack in Base64 for a value, and the
+ * JSON of the wire format for an error.
  */
 export interface Outcome {
   readonly kind: 'value' | 'declared' | 'error' | 'not-kept';
@@ -29,6 +37,7 @@ export interface Attempt {
   readonly id: string;
   /** The hash of everything that must be equal in a retry. */
   readonly input: string;
+  /** Whether the method is declared safe to repeat. It then runs again unless a value or a declared error is stored. */
   readonly idempotent: boolean;
   readonly keepMs: number;
 }
