@@ -112,7 +112,7 @@ export class HistoryIntake {
   #giveOwnTime({ points, entries }: EventRows, { topic, recordId }: RecordedEvent, times: OwnTimes): EventRows {
     const first = points[0] ?? entries[0];
     if (first === undefined) return nothing;
-    // All entries of a kind form one series, so that they keep their order.
+    // For unique times, all entries of a kind count as one series, so that they keep their order.
     const names = 'kind' in first ? [`!${first.kind}`] : Object.keys(first.properties).map((path) => `.${path}`);
     const series = names.map((name) => `${first.device.length} ${first.device}${name}`);
     const { timeMs, isFree } = times.take(series, first.timeMs, recordId);

@@ -55,7 +55,8 @@ export async function correctLatest(
  */
 function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: string) => boolean): LastValue {
   const [name, timeMs, value, , order] = stale;
-  // If the connection is unknown, values are ordered by time alone, so an earlier reading could not replace this one.
+  // Connection 0 means that it is unknown. Values are then ordered by time alone, so an earlier reading could not
+  // replace this one.
   const isOrdered = order !== undefined && order[0] > 0;
   const restore = (path: string, own: unknown): unknown => {
     if (hasFields(own)) {
