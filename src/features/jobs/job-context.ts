@@ -15,7 +15,7 @@ import type { JobsDeps } from './job-deps.js';
 export interface JobContext extends JobsDeps, JobContract {
   /** Shared by all jobs of the node. It stops new runs while a run that may have crashed its workers is tried alone. */
   readonly probation: Probation;
-  /** The log for the warnings about dropped outcomes and similar errors. */
+  /** Logs the warning that the outcome of an attempt was dropped. */
   readonly faults: WarningLog;
   readonly paths: JobPaths;
   readonly settings: JobSettings;

@@ -162,7 +162,8 @@ export class JobWorker {
 
   async #commit({ isAlone, ...commit }: JobCommit): Promise<CommitResult> {
     const { registry, probation, name } = this.#job;
-    // Reserve the probation until the attempt takes it over, so that no other job claims a run meanwhile.
+    // A run that may crash the process is tried alone. Block the claims of this node's other jobs already now, until
+    // its attempt takes over the block.
     const release = isAlone && probation.hold(name, claimDeliveryMs);
     const result = await registry.commit(commit);
     if (!result.committed) release?.();

@@ -54,13 +54,15 @@ const cancelTriesMax = 20;
 type Job = string | JobContract;
 
 /**
- * Implements `node.jobs`, and owns the job machinery of one node; see docs/internals/jobs.md.
+ * Implements `node.jobs`, and owns the job machinery of one node; see docs/internals/jobs.md. A job is a named kind of
+ * work, and a run is one piece of it. The runs are stored in the registry or in a stream, and are read as heads, which
+ * are the queue's entries for them.
  *
  * A node can have three independent roles for a job:
  * - As a client, it starts, reads, cancels and retries runs through a `JobStore`. This needs no definition. Each change
  *   is a compare-and-set on one run.
- * - As a worker, it has a `JobWorker` for each definition. All of them except proxies share one `Probation`, because a
- *   run that kills the process kills the runs of every job.
+ * - As a worker, it has a `JobWorker` for each definition. A proxy is a definition whose runs another process executes.
+ *   All others share one `Probation`, which stops new runs while a run that may kill the process is tried alone.
  * - As the leader of a job's stream, it serves the other nodes through `leaders`.
  *
  * Shutdown has three stages: `drain` stops claiming runs, `stop` also aborts the handlers that outlast `drainMs`, and

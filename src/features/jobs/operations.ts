@@ -20,6 +20,7 @@ const service = {
   absent: { code: 'unavailable', text: 'no node offers jobs: start one of this release with --registry' },
 } as const;
 const { methods } = jobsContract;
+/** The service methods that the operations call. Each "wire" names one method of `jobsContract`. */
 const wires = {
   jobs: defineWire(service, 'jobs', methods.jobs),
   runs: defineWire(service, 'runs', methods.runs),

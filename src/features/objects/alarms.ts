@@ -2,6 +2,7 @@ import { after, type Clock } from '../../base/clock.js';
 import { TimerWheel, type WheelEntry } from '../../base/time/timer-wheel.js';
 
 interface Alarm extends WheelEntry {
+  /** The slot of the object: the group of keys that moves between nodes as a whole. */
   readonly slot: number;
   readonly key: string;
   atMs: number;
@@ -17,14 +18,16 @@ export interface AlarmsDeps {
 }
 
 /**
- * Holds one alarm per object, for its next timer or its next reminder. An alarm keeps firing until it is cleared or set
- * to a later time.
+ * Wakes keyed objects when their next timer or reminder is due. It holds one alarm per object, like an alarm clock, and
+ * is unrelated to the alarms of rules. An alarm keeps firing until it is cleared or set to a later time.
  */
 export class Alarms {
   readonly #deps: AlarmsDeps;
   readonly #wheel: TimerWheel;
   readonly #slots = new Map<number, Map<string, Alarm>>();
-  /** Alarms that are due, and wait for the end of the turn or for `ringingMax`. */
+  /**
+   * Alarms that are due, and wait for the end of the event loop's turn, or until fewer than `ringingMax` are firing.
+   */
   readonly #due = new Set<Alarm>();
   #ringing = 0;
   #isPlanned = false;

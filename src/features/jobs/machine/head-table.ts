@@ -1,3 +1,7 @@
+/**
+ * Compact in-memory storage for the queue of a job, which can have millions of runs (pieces of work). Only the head of
+ * each run, its small scheduling metadata, is kept here. `JobQueue` builds its indexes on this table.
+ */
 import { must } from '../../../base/assert.js';
 import { hashText } from '../../../base/hash.js';
 import { sliceToText, textInto, utf8Length } from '../../../base/text.js';
@@ -19,6 +23,7 @@ export interface Claim {
  * record, which may stay on disk.
  */
 export interface RunHead {
+  /** The id of the run, escaped for use in a registry path. */
   readonly key: string;
   readonly state: JobListState;
   /** Increases with each change except progress. For a claimed run, it is the fencing token. */
@@ -29,9 +34,12 @@ export interface RunHead {
   /** When a delayed run is due, or when a run has ended. */
   readonly atMs: number | undefined;
   readonly attempt: number;
-  /** Attempts that have lost their node, including a running one. See `countLosses`. */
+  /**
+   * The number of attempts whose node disappeared before it stored an outcome. A running attempt already counts as one.
+   */
   readonly losses: number;
   readonly claim: Claim | undefined;
+  /** The approximate stored size of the run, which counts towards the limits of its job. */
   readonly size: number;
   /** The serialized record, or the sequence of the stream entry that contains it. */
   body: string | number;
@@ -73,6 +81,7 @@ export class HeadTable {
   /** The first word that has never been allocated. */
   #end = 1;
 
+  /** Returns the cell of a key, or 0 if it is not in the table. */
   find(key: string): number {
     const hash = hashText(key) >>> 1;
     let cell = this.#buckets[hash % this.#buckets.length] ?? 0;

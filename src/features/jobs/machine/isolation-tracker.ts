@@ -2,8 +2,12 @@ import type { JobQueue } from './job-queue.js';
 import { isolationMs } from './probation.js';
 
 /**
- * Tracks which workers of a job are running an attempt in isolation. A claim has no timestamp, so an isolation is timed
- * from when this node first sees it.
+ * Tracks which workers of a job are running an attempt in isolation. A run whose earlier workers have died (its
+ * `losses`) may have crashed them, so for a limited time its worker starts no other run. The scheduler uses this to
+ * keep at least about half of the workers available.
+ *
+ * A claim, which gives a run to a worker, has no timestamp. An isolation is therefore timed from when this node first
+ * sees the claim.
  */
 export class IsolationTracker {
   /** When each claim was first seen, by its token. */

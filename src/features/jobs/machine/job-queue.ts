@@ -8,7 +8,7 @@ export type { Claim, RunHead } from './head-table.js';
 /** A query for a page of runs. */
 export interface RunQuery {
   readonly state?: JobListState | undefined;
-  /** The cursor after which the page begins. See `toCursor`. */
+  /** The result of `toCursor` for the last run of the previous page, or the empty string for the first page. */
   readonly after: string;
   readonly count: number;
 }
@@ -18,7 +18,9 @@ export interface RunQuery {
  */
 export const lastScheduledKey = '%last';
 
-/** The key of a run in a queue. */
+/**
+ * The key of a run in a queue. It is the given key, except for an ended scheduled run, which gets `lastScheduledKey`.
+ */
 export function toQueueKey(key: string, isEnded: boolean): string {
   return isEnded && key === scheduledKey ? lastScheduledKey : key;
 }
@@ -58,8 +60,12 @@ export function isCursor(text: string): boolean {
 }
 
 /**
- * The runs of one job in memory. Each kind of query has an index, so that no operation scans the whole queue. The
- * indexes hold cells of the `HeadTable`.
+ * The runs (pieces of work) of one job in memory. A worker has one for the runs in the registry, and the leader of a
+ * job's stream has one for the runs in the stream. It holds only heads, the scheduling metadata of the runs. A run is
+ * open until it has ended, and claimed while a worker executes it.
+ *
+ * Each kind of query has an index, so that no operation scans the whole queue. The indexes hold cells, which are the
+ * numeric addresses of heads in the `HeadTable`. Cell 0 means none.
  */
 export class JobQueue {
   readonly claimed: Map<string, RunHead> = new Map();
@@ -69,8 +75,8 @@ export class JobQueue {
   readonly ended = { count: 0, size: 0 };
   readonly #table = new HeadTable();
   /**
-   * The waiting runs by priority, in one list for each number of losses, so that a search never has to skip the runs
-   * that wait for isolation.
+   * The waiting runs by priority, in one list for each number of losses (attempts whose node has died). A run with many
+   * losses may have to wait until it can be tried alone, and a search then never has to skip over such runs.
    */
   readonly #ready = new Map<number, SortedList<number>>();
   /** The delayed runs by due time. */

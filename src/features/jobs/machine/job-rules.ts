@@ -1,6 +1,10 @@
 /**
  * The scheduling rules of jobs: which run begins where and when, and which ended runs are deleted. Each worker applies
  * them to the runs in the registry, and a leader applies them to the runs in its stream.
+ *
+ * A run is one piece of work, and a claim gives it to a worker for one attempt. A loss is an attempt whose worker has
+ * died. A run with repeated losses may be the cause, so it is attempted in isolation: its worker starts no other run
+ * meanwhile.
  */
 import { findRendezvous } from '../../../base/rendezvous.js';
 import type { Claim, JobQueue, RunHead } from './job-queue.js';
@@ -25,6 +29,7 @@ interface AssignLimits extends Pick<ClaimLimits, 'takeoversMax'> {
 
 /** Limits on the ended runs that are retained. */
 export interface Retention {
+  /** Runs that have ended before this time are deleted. */
   readonly sinceMs: number;
   readonly countMax: number;
   readonly sizeMax: number;
@@ -37,8 +42,8 @@ export interface Retention {
 const groupsPerPeriod = 20;
 
 /**
- * Assigns each of the first waiting runs to the worker with the most free slots. Workers of earlier releases compute
- * the same assignment from the same keys.
+ * Assigns each of the first waiting runs to the worker with the most unused concurrency. Ties are broken by rendezvous
+ * hashing of `toHashKey(run.key)`. Workers of earlier releases compute the same assignment from the same keys.
  */
 export function assignRuns(
   queue: JobQueue,

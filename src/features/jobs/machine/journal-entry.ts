@@ -1,4 +1,9 @@
-/** The format of the records in a job's stream; see docs/reference/formats.md. */
+/**
+ * The format in which a job's stream stores the changes to its queue. Each record of the stream is one journal entry. A
+ * run (one piece of work) is stored in two parts. Its head is the scheduling metadata, which is written at every
+ * change. Its body is the JSON with the input or the result, and a head refers to an unchanged body by the sequence of
+ * the entry that contains it.
+ */
 import { ClusterError, readField } from '../../../base/errors.js';
 import type { JobListState } from '../job-states.js';
 import type { Claim, RunHead } from './job-queue.js';
@@ -11,6 +16,7 @@ export interface QueueState {
   /** The highest version or order so far. */
   version: number;
   schedule?: ScheduleRecord | undefined;
+  /** The recently started attempts, for the rate limit. */
   claims: RecentClaims;
   /** The revision of the marker `moved` for which the runs were imported from the registry. */
   imported?: number;
@@ -30,6 +36,7 @@ export interface JournalEntry {
   readonly batches: readonly (readonly [id: string, indexes: readonly number[]])[];
 }
 
+/** A serialized head. Its last item, at index 10, is the sequence of the entry that contains the body. */
 type Row = readonly [
   key: string,
   state: JobListState,

@@ -25,7 +25,10 @@ import {
 
 type ClaimState = RunChange['expected'];
 
-/** The wire form of a `RunChange`. */
+/**
+ * The wire form of a `RunChange`: if the run `key` is in the state `expected` at `version`, it gets the state `next`
+ * and the serialized `record`.
+ */
 export type SentChange = readonly [
   key: string,
   expected: ClaimState,
@@ -49,7 +52,11 @@ const batchesMax = 1000;
 
 /**
  * The queue of a job at the leader of its stream. Each change is applied immediately and recorded in a journal entry,
- * which the driver (`QueueJournal`) stores before the leader responds. A new leader rebuilds the queue with `replay`.
+ * which the driver (`QueueJournal`) appends to the stream before the leader responds. A new leader rebuilds the queue
+ * with `replay`.
+ *
+ * A run is one piece of work, and is open until it has ended. Its head is its scheduling metadata, and its body is the
+ * JSON with its input or result. The rows of an entry are new heads, and the keys of deleted runs.
  */
 export class JournaledQueue {
   readonly queue: JobQueue = new JobQueue();
@@ -112,7 +119,10 @@ export class JournaledQueue {
     this.#endEntry();
   }
 
-  /** Claims as many of a worker's assigned runs as its limits and unused fences allow. */
+  /**
+   * Gives a worker as many of its assigned runs as its limits allow. Each claim uses one of the worker's `fences`, the
+   * ephemeral registry keys that it has created in advance to back `run.condition`.
+   */
   claim(
     assigned: readonly RunHead[],
     offer: ClaimLimits & Claim & { readonly fences: readonly number[] },
@@ -146,7 +156,7 @@ export class JournaledQueue {
     this.#size += 1;
   }
 
-  /** Deletes the oldest ended runs. See `expireRuns`. */
+  /** Deletes up to `stepMax` of the oldest ended runs that exceed the retention, and returns them. */
   expire(retention: Retention, stepMax: number): ReturnType<typeof expireRuns> {
     const expired = expireRuns(this.queue, retention, stepMax);
     for (const { key } of expired.runs) this.#delete(key);

@@ -1,3 +1,8 @@
+/**
+ * Finds the run of a job that crashes its process, so that it does not take other runs down with it again and again.
+ * When a node dies, each of its runs gets a loss, and is taken over by another node. A run with repeated losses is
+ * attempted in isolation, which means that its node starts no other run for a while.
+ */
 import type { Clock } from '../../../base/clock.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 

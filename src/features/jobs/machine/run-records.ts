@@ -1,3 +1,8 @@
+/**
+ * The stored JSON records of a job: its runs (pieces of work), its schedule and its rate limit. A claim gives a run to
+ * one worker for one attempt.
+ */
+
 const format = 1;
 /**
  * The format of a run with a start delay. Releases without delays would begin such a run immediately, but they report
@@ -14,7 +19,7 @@ export const scheduledKey = '%scheduled';
 export interface RunRecord {
   readonly id: string;
   readonly input?: unknown;
-  /** `JobValue.packed` of the input. Not validated when the record is parsed. */
+  /** The exact input as MessagePack in Base64, if JSON would change it. Not validated when the record is parsed. */
   readonly packed?: unknown;
   /** The context of the `start` call, as a map of strings. Not validated when the record is parsed. */
   readonly headers?: unknown;
@@ -48,7 +53,7 @@ export interface EndedRecord {
   readonly isCancelled?: true;
   readonly node: string;
   readonly endedAtMs: number;
-  /** `JobValue.packed` of the result. Not validated when the record is parsed. */
+  /** The exact result as MessagePack in Base64, if JSON would change it. Not validated when the record is parsed. */
   readonly packed?: unknown;
   /**
    * The open record, from which `retry` starts again. Only failed runs have it, unless an earlier release has ended
@@ -57,7 +62,10 @@ export interface EndedRecord {
   readonly run?: RunRecord | undefined;
 }
 
-/** The progress of a schedule: all times of `plan` up to `untilMs` are handled. */
+/**
+ * The progress of a schedule: all its times up to `untilMs` are handled. `plan` is the cron expression with its time
+ * zone.
+ */
 export interface ScheduleRecord {
   readonly plan: string;
   readonly untilMs: number;
@@ -69,7 +77,7 @@ export type RecentClaims = readonly (readonly [atMs: number, count: number])[];
 /** A compare-and-set operation on one run. */
 export interface RunChange {
   readonly key: string;
-  /** The state that the run must have, at `version`. */
+  /** The state that the run must have, at `version`. `unknown`, with version 0, means that the run must not exist. */
   readonly expected: 'unknown' | 'unclaimed' | 'claimed' | 'ended';
   readonly version: number;
   readonly record: RunRecord | EndedRecord;

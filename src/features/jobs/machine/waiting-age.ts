@@ -6,8 +6,9 @@ const markMs = 1000;
 const marksMax = 1000;
 
 /**
- * Estimates how long the oldest waiting run has waited. Runs do not store when they began to wait, so the age counts
- * from when this node first saw the run.
+ * Estimates how long the oldest waiting run of a job has waited, for the lag that `scalebus status` shows. Runs do not
+ * store when they began to wait, so the age counts from when this node first saw the run. Each run has an increasing
+ * `order`, and a mark samples the highest one at a certain time.
  */
 export class WaitingAge {
   /** Each mark records that the runs up to `order` existed at `atMs`. Oldest first. */

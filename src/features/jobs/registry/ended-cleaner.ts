@@ -23,7 +23,11 @@ const sizePerCleaning = 128_000;
 /** Granularity of the published size of a job, so that a small job publishes none. */
 const sizeStep = 250_000;
 
-/** Deletes the ended runs of one job from the registry, one shard at a time. */
+/**
+ * Deletes the records of a job's ended runs from the registry, when they have expired or use too much space. The
+ * records are hashed over `shardCount` registry paths, the shards, and each round cleans one of them. Each job
+ * publishes the size of its ended runs in the registry, so that all jobs can share one size limit.
+ */
 export class EndedCleaner {
   readonly #name: string;
   readonly #registryRuns: RegistryRuns;

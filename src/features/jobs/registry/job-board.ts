@@ -16,7 +16,10 @@ export const streamSupportPrefix = '+';
 const singleKeys = ['schedule', 'full', 'fullOfDelayed', 'rate', 'moved'] as const;
 
 /**
- * A local mirror of the live registry keys of a job. Every worker computes from its board which worker takes which run.
+ * A local mirror of the "live" registry keys of a job, which are those that its workers watch: the workers, the
+ * unfinished runs and their claims, the schedule and some markers. Every worker computes from its board which worker
+ * takes which run. A claim is an ephemeral key that gives a run to a worker, and a head is the entry for a run in
+ * `queue`.
  */
 export class JobBoard {
   queue: JobQueue = new JobQueue();
@@ -24,12 +27,19 @@ export class JobBoard {
   readonly claims: Map<string, RegistryEntry> = new Map();
   /** The registered workers by name. The value of an entry is the worker's concurrency. */
   readonly nodes: Map<string, RegistryEntry> = new Map();
-  /** The leases of the workers that may hold claims in the stream. */
+  /**
+   * The ephemeral keys of the workers that take runs from the job's stream. A worker loses those runs when its key
+   * disappears.
+   */
   readonly leases: Map<string, RegistryEntry> = new Map();
   schedule: RegistryEntry | undefined;
+  /** The marker that exists while the job has too many unfinished runs to accept more. */
   full: RegistryEntry | undefined;
+  /** The marker that exists while the job has too many delayed runs to accept more of them. */
   fullOfDelayed: RegistryEntry | undefined;
+  /** The recent claims, for the rate limit. */
   rate: RegistryEntry | undefined;
+  /** The marker that exists once the runs have moved from the registry to a stream. */
   moved: RegistryEntry | undefined;
   /** Characters of the runs that wait for their start time. */
   delayedSize = 0;
@@ -120,7 +130,10 @@ function toDelayedSize(head: RunHead | undefined): number {
   return head?.state === 'delayed' && head.attempt === 0 ? head.size : 0;
 }
 
-/** Removes the proxy suffix from the name of a worker. See `JobContext.workerName`. */
+/**
+ * Returns the node of a worker. A worker that acts for another process is named like `node-a #2`, and any other like
+ * its node.
+ */
 export function workerToNode(worker: string): string {
   return worker.replace(/ #\d+$/, '');
 }

@@ -1,3 +1,9 @@
+/**
+ * Decides what a `JobWorker` writes to the registry next. No node coordinates a job whose runs are in the registry:
+ * each worker derives its next commit from its board, a local mirror of the job's keys. In order of precedence, it
+ * registers itself, starts a scheduled run, updates the `full` markers that reject new runs, ends delays, and claims
+ * waiting runs for itself.
+ */
 import { dueNowMs } from '../../../base/time/cautious-time.js';
 import type {
   RegistryCommit,
@@ -29,7 +35,10 @@ const legacySizeMax = 2_000_000;
 
 /** A commit that a worker has to make. */
 export interface JobCommit extends RegistryCommit {
-  /** Set if the commit claims a run that needs isolation. */
+  /**
+   * Set if the commit claims a run that needs isolation: it may have crashed its earlier workers, so no other run may
+   * start on this node meanwhile.
+   */
   readonly isAlone?: true;
 }
 
@@ -145,6 +154,7 @@ function findClaimCommit(
   return { conditions, writes, ...(runs.some((run) => needsIsolation(run, settings)) && { isAlone: true }) };
 }
 
+/** The condition that a key still has the revision of `entry`, or still does not exist (revision 0). */
 function unchanged(path: string, entry: RegistryEntry | undefined): RegistryCondition {
   return { path, revision: entry?.revision ?? 0 };
 }

@@ -35,8 +35,12 @@ const triesMax = 10;
 const [sizePerMeasure, measureAgainMs] = [2_000_000, 2000];
 
 /**
- * Stores the runs of one job as registry keys. Every change is conditional on the marker `moved` being absent, so none
- * succeeds once the runs have moved to a stream.
+ * Stores the runs (pieces of work) of one job as registry keys, on behalf of `JobStore`. Every change is conditional on
+ * the marker `moved` being absent, so none succeeds once the runs have moved to a stream.
+ *
+ * An open (unfinished) run has a key, and while a worker executes it, also a claim key. Ended runs are hashed over
+ * several paths, the shards. Reads return heads, the queue's entries for runs. A board is a snapshot of a job's workers
+ * and open runs.
  */
 export class RegistryRuns {
   readonly paths: JobPaths;
@@ -191,6 +195,7 @@ export class RegistryRuns {
     return isDelayed ? [this.paths.full, this.paths.fullOfDelayed] : [this.paths.full];
   }
 
+  /** Throws `overloaded` if a `full` marker blocks these changes. With `wasFull`, it always throws. */
   async #checkCapacity(changes: readonly RunChange[], wasFull: boolean): Promise<void> {
     const markers = await Promise.all(this.#listFullMarkers(changes).map((path) => this.#registry.get(path)));
     if (!wasFull && markers.every((marker) => marker === undefined)) return;

@@ -1,4 +1,10 @@
-/** Moves the runs of a job from the registry into its stream; see docs/internals/jobs.md. */
+/**
+ * Moves the runs of a job from the registry into its stream, which has room for many more; see docs/internals/jobs.md.
+ * First `markMoved` sets the registry key `moved`, which freezes the runs. The stream's leader then imports them.
+ *
+ * Workers of earlier releases do not know the marker. They are stopped by the blocker, a dummy worker whose concurrency
+ * is so high that they assign every run to it, and claim none themselves.
+ */
 import type { Registry } from '../../../state/registry/api.js';
 import type { RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 import { nameToPath } from '../../../state/registry/api/registry-checks.js';

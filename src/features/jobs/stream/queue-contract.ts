@@ -1,3 +1,7 @@
+/**
+ * The calls to the node that leads the stream in which a job's runs are stored. Workers get runs by long polling. A
+ * claim gives a run to a worker, and is identified by its fencing token.
+ */
 import { call, defineService } from '../../../cluster/rpc/contract.js';
 import type { JobSchedule } from '../job-schedule.js';
 import type { JobListState } from '../job-states.js';
@@ -20,11 +24,14 @@ export interface ChangeBatch extends JobRef {
  * extra step.
  */
 export interface Poll extends JobRef, ClaimLimits {
-  /** The name of the worker's lease in the registry. */
+  /** The id of the worker, which also names its lease: an ephemeral registry key without which it loses its claims. */
   readonly worker: string;
   readonly node: string;
   readonly concurrency: number;
-  /** The worker's unused fences. Each claim takes one. */
+  /**
+   * The numbers of the worker's unused fences, which are ephemeral registry keys that back `run.condition`. Each claim
+   * takes one.
+   */
   readonly fences: readonly number[];
   /** The tokens of the claims that the worker knows. */
   readonly tokens: readonly number[];
@@ -36,6 +43,7 @@ export interface Poll extends JobRef, ClaimLimits {
 /** How the claims of a worker at the leader differ from the `tokens` of its poll. */
 export interface PollResponse {
   readonly claimed: readonly RunHead[];
+  /** The tokens of the poll whose claims no longer exist. */
   readonly ended: readonly number[];
 }
 

@@ -19,9 +19,12 @@ const cacheSizeMax = 2_000_000;
 const slackBytes = 8 * 1024 * 1024;
 
 /**
- * Stores a `JournaledQueue` in the stream that this node leads. It replays the stream, appends new entries, loads the
- * bodies of runs, and compacts the log. After a failed write, the queue is ahead of the stream, so the journal closes
- * for good and a new one must replay the stream.
+ * Persists the queue of a job (`JournaledQueue`) in the stream that this node leads. Each record of the stream is an
+ * entry with changes to the queue. Memory has only the head of each run, its scheduling metadata. The body, which is
+ * the JSON with the input or result, stays in the stream, and the head has the sequence of its entry.
+ *
+ * The journal replays the stream, appends new entries, loads bodies, and compacts the log. After a failed write, the
+ * queue is ahead of the stream, so the journal closes for good and a new one must replay the stream.
  */
 export class QueueJournal {
   readonly machine: JournaledQueue = new JournaledQueue();

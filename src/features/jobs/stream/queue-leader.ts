@@ -1,3 +1,8 @@
+/**
+ * A run is one piece of work of a job, and is open until it has ended. A claim gives a run to a worker. A lease is an
+ * ephemeral registry key that shows that the worker is alive. The journal is the job's queue together with the stream
+ * that persists it.
+ */
 import type { Subscription } from 'rxjs';
 import { ClusterError } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
@@ -131,7 +136,7 @@ export class QueueLeader {
     const openMax = Math.min(openRunsMax, machine.queue.open.count + this.#host.measureRoom().open);
     const results = machine.change(id, changes, machine.queue.open.size > openBytesMax ? 0 : openMax);
     for (const [key, , , next] of changes) if (next === 'ended') this.#waiters.get(key)?.tell();
-    // Reassign the slots that ended runs have freed, so that the new claims share this write.
+    // Ended runs have freed capacity of their workers. Assign it now, so that the new claims share this write.
     this.#step();
     await (machine.hasChanges ? this.journal.stored() : this.journal.confirmed());
     return results;
@@ -216,7 +221,10 @@ export class QueueLeader {
     });
   }
 
-  /** Makes runs wait again whose lease is gone. A claim that was made in the registry is its own lease. */
+  /**
+   * Puts back the runs whose worker's lease is gone. A claim without a fence was made before the move to the stream,
+   * and lasts as long as its own registry key.
+   */
   #releaseLost(): void {
     const { machine } = this.journal;
     const { claims, leases } = this.#board;

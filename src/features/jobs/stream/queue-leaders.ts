@@ -26,12 +26,15 @@ const reopenMs = 1000;
 const followersTimeoutMs = 2000;
 
 /**
- * Manages the `QueueLeader` of each job whose stream this node leads, and moves jobs to streams. A leader is opened at
- * the first call for its job, and replaced at the next call once its journal has closed.
+ * Manages the `QueueLeader` of each job whose stream this node leads, and moves the runs of jobs from the registry to
+ * streams, which have room for many more. A `QueueLeader` holds the queue of one job, and assigns its runs to workers.
+ * It is opened at the first call for its job, and replaced at the next call once it has closed, for example after a
+ * failed write.
  */
 export class QueueLeaders {
   readonly #host: FeatureHost;
   readonly #deps: JobsDeps;
+  /** The leaders by job. `atMs` is when a leader may begin to replay its stream. */
   readonly #leaders = new Map<
     string,
     { readonly leader: QueueLeader; readonly opened: Promise<void>; readonly atMs: number }

@@ -11,6 +11,10 @@ import type { RunChange } from '../machine/run-records.js';
 
 /** The worker for which runs are claimed. */
 export interface ClaimTaker {
+  /**
+   * Starts the attempt for a claimed run. If `isNeeded` is false, the attempt puts the run back without calling the
+   * handler.
+   */
   readonly begin: (grant: Grant, isNeeded: boolean) => JobAttempt;
   /** The number of runs that the worker may hold from the stream, including those that it has already. */
   readonly getCapacity: () => number;
@@ -26,9 +30,12 @@ const idleFencesMax = 16;
 const triesBeforeWarning = 40;
 
 /**
- * Polls the leader of a job's stream for runs, during one registry session. The claims last as long as the *lease*, an
- * ephemeral key. Each claim also has a *fence*, an ephemeral key that backs `run.condition`. A fence that no handler
- * has seen is reused for the next claim, so most runs cost no registry write.
+ * Gets runs for a `JobWorker` from the leader of the job's stream, by long polling, during one registry session. The
+ * leader responds with claims, each of which gives the worker one run, and has a fencing token.
+ *
+ * The claims last as long as the worker's *lease*, an ephemeral registry key. Each claim also has a *fence*, an
+ * ephemeral key that backs `run.condition`, so that a handler's conditional registry writes fail once its attempt is
+ * over. A fence whose condition no handler has read is reused for the next claim, so most runs cost no registry write.
  */
 export class StreamClaims {
   readonly session: RegistrySession;

@@ -27,8 +27,9 @@ interface Unsent {
 }
 
 /**
- * The client for the runs of one job at the leader of its stream. One call with changes is in flight at a time, and
- * later changes are batched into the next.
+ * Reads and changes the runs of one job after they have moved from the registry to a stream, by calls to the stream's
+ * leader. `JobStore` uses it on any node. One call with changes is in flight at a time, and later changes are batched
+ * into the next.
  */
 export class StreamRuns {
   readonly #job: string;
@@ -155,6 +156,7 @@ export class StreamRuns {
   }
 }
 
+/** Removes the changes for one batch from the start of a queue. `change[4]` is the serialized record. */
 function takeBatch(queue: Unsent[]): readonly Unsent[] {
   let size = 0;
   const end = queue.findIndex(

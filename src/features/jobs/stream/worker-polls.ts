@@ -8,7 +8,7 @@ import type { Poll, PollResponse } from './queue-contract.js';
 
 /**
  * Maximum age of a poll that gets new claims. An older one gets a response without them, because its worker may be
- * dead, and each claim would count as a loss.
+ * dead, and each claim would count towards its run's `takeoversMax`.
  */
 const freshMs = 250;
 /** Maximum time that a poll stays open. A worker also keeps its share of the runs for this long between two polls. */
@@ -26,7 +26,11 @@ interface Worker {
   respond: ((respond: PollResponse) => void) | undefined;
 }
 
-/** The workers that poll a leader for runs, each with its latest poll. */
+/**
+ * The workers that long-poll the leader of a job's stream for runs, each with its latest poll. `QueueLeader` calls
+ * `step` to distribute the waiting runs among them. A claim gives a run to a worker. Each poll lists the tokens of the
+ * claims that its worker knows, and the response has the difference: new claims, and tokens whose claims have ended.
+ */
 export class WorkerPolls {
   readonly #machine: JournaledQueue;
   readonly #clock: Clock;
@@ -66,8 +70,8 @@ export class WorkerPolls {
   }
 
   /**
-   * Starts scheduled runs, makes claims and responds to polls. Returns the wall-clock time at which there may be more
-   * to do.
+   * Starts scheduled runs, makes claims and responds to polls. Only workers for which `hasLease` is true, because their
+   * ephemeral registry key exists, get runs. Returns the wall-clock time at which there may be more to do.
    */
   step(hasLease: (worker: string) => boolean): number {
     const machine = this.#machine;
@@ -108,8 +112,8 @@ export class WorkerPolls {
 
   #serve(worker: Worker, claims: readonly RunHead[], assigned: readonly RunHead[]): void {
     const ended = new Set(worker.poll.tokens);
-    // Claims that the worker does not know, because a response was lost. It considers their fences unused, so they are
-    // resent before any new claim.
+    // Claims that the worker does not know, because a response was lost. Each claim uses one of the fence keys that the
+    // worker offers. The worker still offers these, so the claims are resent before any new one.
     const undelivered = claims.filter(({ version }) => !ended.delete(version));
     const ageMs = this.#clock.now() - worker.atMs;
     if (undelivered.length + ended.size + assigned.length === 0 && ageMs < pollMs) return;
