@@ -25,6 +25,7 @@ export interface ObjectsDeps {
   readonly bus: Pick<BusApi, 'publish'>;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Encodes and decodes the calls and records of objects. */
   readonly wire: ObjectWire;
   /** True on a node with replication. */
   readonly hasReplication?: boolean;
@@ -41,12 +42,14 @@ export function typeToRole(name: string): string {
 }
 
 /**
- * An object type on a node that has defined it. It joins placement as a role, and placement delivers the calls for the
- * slots that this node owns.
+ * Hosts the keyed objects of one type on a node that has defined it. Placement is the layer that gives each key an
+ * owner node, and stores and replicates its record. It moves keys in groups called slots, and treats each object type
+ * as a separate key space called a role. It delivers the calls for the slots that this node owns.
  *
  * An object is either *idle*, and exists only as its encoded record in placement, or *loaded* as a `LoadedObject`. A
  * call loads it, and a periodic sweep unloads it when it is no longer used.
  *
+ * Timers and reminders are later calls of a method, and only reminders are stored. `Alarms` wakes an object for them.
  * When a slot arrives, the reminders in its records are scheduled without decoding any state. When a slot leaves, its
  * loaded objects and alarms are dropped. Timers and reminders run as ordinary calls through placement, so they run only
  * on the current owner.

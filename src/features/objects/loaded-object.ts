@@ -24,12 +24,13 @@ interface QueuedCall {
 
 /**
  * A keyed object with decoded state, on the node that owns it. `HostedType` passes it the calls that placement
- * delivers, including timers and reminders.
+ * delivers, including timers and reminders, which are scheduled calls of a method. Placement is the layer that routes
+ * calls to the owner of a key, and stores and replicates the object's encoded state, its record.
  *
  * It runs one method at a time. A synchronous method runs immediately. While an asynchronous one runs, `#queue` exists
  * and later calls wait in it.
  *
- * Each method gets a `MethodRun`, and ends in one of three ways:
+ * Each method gets a `MethodRun`, which collects its changes, and ends in one of three ways:
  * - It succeeds: `#commit` encodes the new record and returns it to placement, which stores it before the caller gets
  *   the result.
  * - It throws or times out: `#undo` marks the state as stale, because the method may have changed it in place. The next
@@ -106,6 +107,10 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return result;
   }
 
+  /**
+   * Starts the next queued call, unless placement holds it back because the object is being handed over to another
+   * node.
+   */
   #next(): void {
     const waiting = this.#queue?.length ?? 0;
     if (waiting > 0 && this.type.role.holdBack?.(this.slot, waiting, () => this.#next()) === true) return;

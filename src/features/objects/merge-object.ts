@@ -9,13 +9,14 @@ export interface MergeDeps {
   readonly type: TypeContext;
   readonly bus: Pick<BusApi, 'publish'>;
   readonly merge: ((newer: unknown, older: unknown) => unknown) | undefined;
-  /** Notifies placement that a state is discarded. */
+  /** Notifies placement, the layer that stores the objects, that a state is discarded. */
   readonly dropped: (() => void) | undefined;
 }
 
 /**
- * Resolves the conflict of an object that several sides of a partition have changed. Without a successful `merge`, the
- * newest state wins, and the others are published as events. Never throws.
+ * Resolves the conflict of a keyed object that several sides of a network partition have changed, and returns the
+ * record to keep. `sides` has the encoded record of each side, newest first. Without a successful `merge` function of
+ * the type, the newest state wins, and the others are published as events. Never throws.
  */
 export function mergeObject(deps: MergeDeps, key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
   const { type } = deps;

@@ -7,14 +7,16 @@ import type { TypeContext } from './type-context.js';
 /** The object on which a method runs. */
 export interface RunOwner {
   readonly type: TypeContext;
+  /** The group of keys to which the object belongs, and with which it moves between nodes. */
   readonly slot: number;
   readonly key: string;
   readonly timers: readonly PlannedCall[];
 }
 
 /**
- * One execution of a method, and the `KeyedObject` that the method receives. It collects the changes, which take effect
- * only if the method succeeds or calls `save`.
+ * One execution of a method of a keyed object, and the `KeyedObject` that the method receives. It collects the changes,
+ * which take effect only if the method succeeds or calls `save`. Besides the state, a method can change timers and
+ * reminders. Both are scheduled calls of a method, but only reminders are stored with the state.
  */
 export class MethodRun implements KeyedObject<unknown> {
   state: unknown;

@@ -19,10 +19,15 @@ export interface ObjectAddress {
   readonly key: string;
 }
 
-/** The types that a node has defined, and its calls to objects. */
+/**
+ * The keyed objects of a node: it hosts the types that the node has defined, and sends the node's calls to any object.
+ * Calls go through placement, the layer that finds the owner node of a key. Each type is a separate key space there,
+ * called a role.
+ */
 export class NodeObjects {
   readonly types: Map<string, HostedType> = new Map();
   readonly #deps: ObjectsDeps;
+  /** A cache of the role names by type name. */
   readonly #roles = new Map<string, string>();
   readonly #origin: ErrorOrigin;
 
@@ -111,6 +116,10 @@ export class NodeObjects {
   }
 }
 
+/**
+ * Converts the error of a call. An error from a local method gets the form that it would have from a remote one, and
+ * the error for an unknown type gets advice.
+ */
 function explainFailure(error: unknown, origin: ErrorOrigin): unknown {
   const isOfOwnMethod = error instanceof ClusterError && error.ran === true && error.node === undefined;
   if (isOfOwnMethod) return toReceivedError(error, origin);

@@ -32,7 +32,10 @@ export interface ObjectCall {
   readonly headers?: StringMap;
 }
 
-/** A timer or a reminder. */
+/**
+ * A scheduled call of a method: a timer, which exists only in memory, or a reminder, which is stored in the object's
+ * record.
+ */
 export interface PlannedCall {
   readonly name: string;
   readonly method: string;

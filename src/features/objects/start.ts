@@ -21,7 +21,10 @@ export interface RunningObjects {
   stop(): void;
 }
 
-/** Lets a node own and call keyed objects. Placement hands them over when the node stops. */
+/**
+ * Starts the feature that lets a node own and call keyed objects. It builds on placement, the layer that gives each key
+ * an owner node and stores its state, and that hands the objects over when the node stops.
+ */
 export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>): Promise<RunningObjects> {
   const { parts, bus, rpc } = host;
   const { clock, logger } = parts;

@@ -11,21 +11,29 @@ export interface ObjectMethod {
   readonly isRead: boolean;
   /** The original function, by which a timer or reminder can identify the method. */
   readonly given: unknown;
+  /**
+   * Calls the method. `isPlanned` is true if a timer or a reminder has made the call, which then bypasses the schemas.
+   */
   readonly run: (object: KeyedObject<unknown> & { readonly isPlanned: boolean }, input: unknown) => unknown;
 }
 
 /** Counts of the events of a type on this node since it was defined. */
 export type ObjectCounts = Record<'called' | 'failed' | 'refused' | 'expired' | 'merged' | 'conflict', number>;
 
-/** The state and services that all objects of one type share. */
+/** The state and services that all keyed objects of one type share on a node. `HostedType` implements it. */
 export interface TypeContext {
   readonly name: string;
   readonly clock: Clock;
+  /** Encodes and decodes calls and stored records. */
   readonly wire: ObjectWire;
   readonly contexts: NodeContexts | undefined;
+  /** The type's access to placement, the layer that assigns keys to nodes and stores their records. */
   readonly role: PlacedRole;
+  /** Wakes each object when its next timer is due. */
   readonly timers: Alarms;
+  /** Wakes each object when its next reminder, a stored timer, is due. */
   readonly reminders: Alarms;
+  /** Enforces `methodMsMax` for asynchronous methods. */
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;
   readonly counts: ObjectCounts;

@@ -19,7 +19,10 @@ export const metadataFile = 'backup.json';
 export interface BackupMetadata {
   /** A time up to which all streams were recording. Undefined if that is not certain. */
   readonly recordedMs: number | undefined;
-  /** What the backup is missing because nodes were down: voters, or the data in `NodeCondition.unserved`. */
+  /**
+   * Descriptions of what the backup is missing because nodes were down: voters of the registry, or streams and other
+   * data that only those nodes serve.
+   */
   readonly lacks: readonly string[];
 }
 

@@ -16,7 +16,10 @@ interface Backup extends DirectoryPause {
   cancelTimer: CancelTimer | undefined;
 }
 
-/** The node's side of a backup: it pauses the writes, keeps the files open, and serves them in chunks. */
+/**
+ * The node's side of `scalebus backup`. `begin` pauses the writes to the data directory, and opens its files. Once all
+ * nodes have paused, the command calls `resume`, reads the files in chunks, and calls `end`.
+ */
 export class BackupSource {
   readonly #backups = new Map<string, Backup>();
   readonly #clock: Clock;

@@ -1,3 +1,11 @@
+/**
+ * Implements `scalebus lose`. Some data stays unavailable while a node is down, because only that node may have its
+ * latest changes. If the node will never return, an operator declares it lost. That writes a marker to the registry,
+ * and the cluster continues without those changes.
+ *
+ * Two kinds of data can wait: streams, whose `home` is their leader, and the keyed state of placement. There, a role is
+ * one kind of state, such as the objects of a type, and a slot is a group of its keys.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { isNodeName } from '../../base/ids.js';
 import { optionError } from '../../base/option-checks.js';
@@ -61,7 +69,10 @@ export function findWaiting(host: FeatureHost, node: string): readonly string[] 
   return [...ofStreams, ...ofRoles];
 }
 
-/** Describes the data that waits for absent nodes that are not declared lost. See `NodeCondition.unserved`. */
+/**
+ * Describes the data that waits for absent nodes that are not declared lost, such as `stream orders (on c)`. A backup
+ * would be missing this data.
+ */
 export function findUnserved(host: FeatureHost): readonly string[] {
   if (host.storage === undefined) return [];
   const directory = host.find(streams)?.directory;

@@ -1,3 +1,8 @@
+/**
+ * The health warnings about missing replicas that `scalebus status` shows. They cover streams, and the keyed state of
+ * placement, in which a role is one kind of state (such as devices) and a slot is a group of its keys. The node option
+ * `copies` sets the number of replicas for all data.
+ */
 import { isFileStream } from '../../cluster/access/system-names.js';
 import { type Concern, listNames } from '../../host/node-health.js';
 import { describeRole, findDisagreement, type StorageLayout } from './weak-points.js';
@@ -51,8 +56,8 @@ function judgeAgreement({ copies, dataNodes }: StorageLayout): readonly Concern[
 }
 
 function judgeData({ streams, roles, dataNodes, copies: requested }: StorageLayout): readonly Concern[] {
-  // Like keys, a file gets a second replica if there is a node for it. Nobody has requested that, so a single node gets
-  // no warning.
+  // A stored file gets a second replica by default, if there is a node for it. Nobody has requested that, so a single
+  // node gets no warning.
   const isAlone = requested === undefined && dataNodes.length === 1;
   const names = [
     ...streams.flatMap(({ name, replicas, definition: { copies = 1 } }) =>

@@ -2,9 +2,9 @@ import type { NodeCondition } from '../../host/operations-service/operations-con
 import type { StreamInfo } from '../../state/streams/api.js';
 
 /**
- * The nodes that must not stop, because they are the only two in-sync replicas of a stream whose third can still be
- * created on a `healthy` node. Without either, a single disk would have the records, and a strict stream would give no
- * receipts. The lagging node may stop, because that may be the way to repair it.
+ * Finds the nodes that must not stop. These are the two in-sync replicas of a stream that `leader` leads, if a
+ * `healthy` node could still become its third. If either stopped, a single disk would have the records, and a strict
+ * stream would confirm no writes. The lagging third node may stop, because that may be the way to repair it.
  */
 export function findNeededReplicas(
   leader: string,

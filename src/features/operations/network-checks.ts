@@ -1,7 +1,8 @@
 /**
  * The network checks of `scalebus doctor`. They run on a machine whose node need not have started, and connect to other
- * nodes as a guest. They check the local ports and the advertised name, and then TCP, the cluster key, the clock and
- * UDP with each seed. A problem is reported as a `Finding` with advice.
+ * nodes as a guest, which has a link but does not join the cluster. They check the local ports and the advertised name,
+ * and then TCP, the cluster key, the clock and UDP with each seed, an address at which the node would join. A problem
+ * is reported as a `Finding` with advice.
  */
 import { SeedFinder } from '../../cluster/membership/seeds.js';
 import { type Address, addressToText, findAddress, isLoopbackHost } from '../../base/address.js';

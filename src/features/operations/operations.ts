@@ -24,6 +24,7 @@ import {
   type VoterRow,
 } from '../../host/operations-service/operations-contract.js';
 
+/** The methods of the operations service, each as a "wire" that an operation can call on a node. */
 const wires = wiresOf(operationsContract);
 const manage = { right: ['manage', 'cluster'] } as const;
 
@@ -238,6 +239,10 @@ function checkLoad(load: LoadRequest, request: OperationRequest): LoadRequest {
   return load;
 }
 
+/**
+ * The call options for a running node. `workMs` is how long the call itself is expected to work, and extends the
+ * timeout.
+ */
 function toTarget(request: OperationRequest, name: string, workMs: number): { node: string; timeoutMs: number } {
   requireNode(request, name);
   return { node: name, timeoutMs: workMs + 10_000 };

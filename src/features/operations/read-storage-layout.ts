@@ -1,3 +1,8 @@
+/**
+ * Collects the `StorageLayout` of a node, a snapshot of where its data is stored and replicated, and passes it to the
+ * health checks. The node option `copies` sets the number of replicas for all data. In the stream directory, `home` is
+ * the leader of a stream, and `copies` lists its other in-sync replicas.
+ */
 import { findAddress } from '../../base/address.js';
 import { after } from '../../base/clock.js';
 import { healthOf } from '../../host/node-health.js';

@@ -48,6 +48,11 @@ export function serveOperations(node: FeatureHost): void {
   watchStorageLayout(node);
 }
 
+/**
+ * Collects what an operator must know before a drain or a backup. `unsettled` describes everything that is still
+ * starting, is moving, or has no complete replica. A role is one kind of keyed state, such as devices, and a slot is a
+ * group of its keys.
+ */
 async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const { storage } = node;
   const placed = node.find(placement)?.placement.info() ?? [];

@@ -1,3 +1,11 @@
+/**
+ * Finds the single points of failure ("weak points") that `scalebus status` and `scalebus doctor` list: data that one
+ * failure can lose because of how the cluster is set up.
+ *
+ * Data is either in a stream or in a placement role, which is one kind of keyed state, such as devices or the objects
+ * of a type. The node option `copies` sets the number of replicas for all data. Strict data never has two owners or
+ * leaders, and becomes unavailable without a majority.
+ */
 import { listNames, type WeakPoint } from '../../host/node-health.js';
 import type { ReplicationFactor, ReplicationOption } from '../../host/replication-factor.js';
 import { findOnlyZone } from '../../base/zone-spread.js';
@@ -25,6 +33,10 @@ interface StreamLayout {
   readonly zone?: string | undefined;
 }
 
+/**
+ * A placement role. `kept` has its replication settings, in which `isLossless` means that conflicting changes are
+ * merged. `incomplete` counts its groups of keys that have no in-sync follower.
+ */
 type RoleLayout = Pick<RoleInfo, 'role' | 'kept' | 'incomplete' | 'zone'>;
 
 /**
@@ -46,7 +58,10 @@ export interface StorageLayout {
   /** The streams whose last leader (`home`) is not a member. */
   readonly leaderless: readonly { readonly name: string; readonly home: string }[];
   readonly roles: readonly RoleLayout[];
-  /** The rules and bridges on this node that acknowledgements do not wait for, such as `rule cool`. */
+  /**
+   * The rules and bridges on this node for which the acknowledgement of a device report does not wait, so that they can
+   * miss reports. An example is `rule cool`.
+   */
   readonly unlisted: readonly string[];
 }
 

@@ -1,3 +1,7 @@
+/**
+ * The API of `node.rollouts`. A rollout updates the firmware of a product's devices in stages called waves. An order is
+ * the message that instructs one device to update.
+ */
 import type { RolloutDeviceState, RolloutState } from './api/rollout-states.js';
 
 export type { RolloutDeviceState, RolloutState } from './api/rollout-states.js';

@@ -2,8 +2,12 @@ import { ClusterError, withoutCode } from '../../base/errors.js';
 import { fetchCondition } from './legacy-condition.js';
 import type { NodeCondition, OperationsCaller } from './operations-contract.js';
 
-/** The reasons why a drain has to wait. */
+/**
+ * The reasons why a drain has to wait. A drain moves the work of a node to the others and stops it, which is only safe
+ * while the rest of the cluster is healthy.
+ */
 export interface DrainObstacles {
+  /** Descriptions of the problems, such as a member that is suspect, or data without an in-sync replica. */
   readonly unsettled: readonly string[];
   /** The other nodes that are being drained. */
   readonly rivals: readonly string[];
@@ -48,9 +52,10 @@ export async function findDrainObstacles(
 }
 
 /**
- * Whether the registry would lose its majority without the drained voter, whose list of voters is `own`. Nodes with a
- * different list do not count, since a removed voter may not know of its removal. With fewer than three voters, waiting
- * would not help.
+ * Whether the registry would lose its majority without the drained voter, whose list of voters is `own`. `lists` has
+ * the list of each node that has responded, and `unreached` counts the voters among them that other voters cannot
+ * reach. Nodes with a different list do not count, since a removed voter may not know of its removal. With fewer than
+ * three voters, waiting would not help.
  */
 function isVoteNeeded(own: readonly string[], lists: readonly NodeCondition['voters'][], unreached: number): boolean {
   const present = lists.filter((list = own) => list.join() === own.join()).length;

@@ -1,3 +1,7 @@
+/**
+ * The node's side of `scalebus drain`, which stops a node without endangering data or the registry's majority.
+ * Concurrent drains of several nodes take turns, so that only one node stops at a time.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-checks.js';
 import type { HostNode } from '../host-node.js';
@@ -69,7 +73,8 @@ async function moveClients(node: HostNode, untilMs: number): Promise<void> {
 
 /**
  * Waits until this node may stop. It announces that it is next, and then queries the others again, so that of two
- * concurrent drains at least one sees the other. The node with the higher name yields.
+ * concurrent drains at least one sees the other. The node with the higher name yields. `announce` publishes or
+ * withdraws the announcement.
  */
 async function awaitTurn(
   node: HostNode,

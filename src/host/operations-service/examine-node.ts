@@ -13,7 +13,10 @@ import { type Concern, healthOf } from '../node-health.js';
  */
 const clocksMax = 3;
 
-/** The checks of `scalebus doctor` that a running node can run on itself. They open no socket and write no file. */
+/**
+ * The checks of `scalebus doctor` that a running node can run on itself. They open no socket and write no file.
+ * `unsettled` describes what is still starting, is moving, or has no complete replica on this node.
+ */
 export async function examineNode(
   { name, rpc, parts }: HostNode,
   { unsettled }: NodeCondition,

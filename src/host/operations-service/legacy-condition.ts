@@ -5,7 +5,10 @@ import { describeUnreplicated, findUnreplicated, type StreamReplicas } from './u
 
 const timeoutMs = 3000;
 
-/** The condition of a node of any release. */
+/**
+ * The condition of a node of any release: the state that an operator must know before a drain. Its `unsettled`
+ * describes what is still starting, is moving, or has no complete replica.
+ */
 export interface CheckedCondition extends NodeCondition {
   /** True if the node misreports partitioned streams and the cluster has some, so that `unsettled` was corrected. */
   readonly isCorrected: boolean;

@@ -1,3 +1,6 @@
+/**
+ * The checks of `scalebus doctor` for the local machine: its clock, the limits of the operating system, and the disk.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { appendFile, mkdtemp, rm, statfs } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -8,6 +11,7 @@ import { failure, type Finding, warnUnless } from './finding.js';
 /** Limits and measurements of this process. A field is `undefined` if the operating system does not report it. */
 export interface MachineInfo {
   readonly filesMax: number | undefined;
+  /** The kernel's limit on connections that wait to be accepted (`somaxconn`). */
   readonly backlogMax: number | undefined;
   /** The processor cores that a container may use. */
   readonly cpuLimit: number | undefined;

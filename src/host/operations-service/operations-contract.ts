@@ -10,7 +10,9 @@ export interface NodeCondition {
   readonly wallMs: number;
   /** Where the node stores data: `folder` is a data directory, and `other` is the option `storage`. */
   readonly storage: 'folder' | 'other' | 'none';
-  /** Number of placement slots that this node owns. */
+  /**
+   * Number of slots that this node owns. A slot is a group of keys of state such as objects, devices or MQTT sessions.
+   */
   readonly slots: number;
   /** Descriptions of everything that is still starting, is moving, or has no complete replica. */
   readonly unsettled: readonly string[];
@@ -65,6 +67,7 @@ export interface LossReport {
   readonly node: string;
   /** True if this request has declared the node lost. */
   readonly isLost: boolean;
+  /** Descriptions of the data that is lost if the node never returns. */
   readonly givesUp: readonly string[];
   /** Members that did not respond. They may have more data that waits for the node. */
   readonly unasked: readonly string[];
@@ -137,7 +140,10 @@ export const operationsContract = defineService('scalebus.operations', {
   },
 });
 
-/** Anything that can call the operations service: a guest, or the `rpc` of a node. */
+/**
+ * Anything that can call the operations service: the `rpc` of a node, or a guest, which is a connected program that is
+ * not a member, such as the command line.
+ */
 export interface OperationsCaller {
   invoke(service: string, method: string, input: unknown, options: OperationsTarget): Promise<unknown>;
 }

@@ -1,3 +1,4 @@
+/** Formats the output of `scalebus objects`. A slot is a group of keys that moves between nodes as a whole. */
 import pc from 'picocolors';
 import { timeToText } from '../../../base/date-text.js';
 import type { ObjectInfo, TypeInfo } from '../object-info.js';

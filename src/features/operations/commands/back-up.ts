@@ -14,10 +14,16 @@ const pollIntervalMs = 250;
 /** Time before the backup in which events may still have been in flight to a stream. */
 const inFlightMs = 1000;
 
-/** The condition of each member, by name. */
+/**
+ * The state that each member has reported, by name. Its `unserved` describes the data that waits for absent nodes, and
+ * `unsettled` what is still starting, moving or without a complete replica.
+ */
 type Conditions = ReadonlyMap<string, NodeCondition>;
 
-/** Implements `scalebus backup`. */
+/**
+ * Implements `scalebus backup`, which copies the data directories of all running nodes into `directory`. If data or a
+ * majority of the registry's voters is missing because nodes are down, it still writes the backup, and then fails.
+ */
 export async function backUp(work: GuestCommandRuntime, directory: string): Promise<void> {
   const { guest, print, timeoutMs } = work;
   const conditions = await waitForMembers(work);
@@ -75,6 +81,10 @@ function listUnserved(conditions: Conditions): readonly string[] {
   return [...new Set([...conditions.values()].flatMap(({ unserved = [] }) => unserved))];
 }
 
+/**
+ * A time up to which all streams were certainly recording, or `undefined` if any node with a data directory reports a
+ * problem.
+ */
 function findRecordedMs(conditions: Conditions): number | undefined {
   const storing = [...conditions.values()].filter(({ storage }) => storage === 'folder');
   if (!storing.every(({ isWorking, unsettled }) => isWorking === true && unsettled.length === 0)) return undefined;

@@ -14,7 +14,13 @@ const pollIntervalMs = 100;
 const checkEveryMs = 500;
 const settleMs = 5000;
 
-/** Implements `scalebus drain`. Resolves when the node has left the cluster. */
+/**
+ * Implements `scalebus drain`, which moves the work of a node to the others and then stops it. The node itself waits
+ * until that is safe, for up to `waitMs`, and 0 skips the check. The command prints what the node is waiting for, and
+ * resolves when it has left the cluster.
+ *
+ * The command connects as a guest, without joining the cluster. `guest.host` is the node to which it is connected.
+ */
 export async function drainNode(work: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
   const { guest, print } = work;
   const member = (await guest.members()).find((one) => one.name === name);
@@ -54,9 +60,10 @@ async function warnIfUnsettled({ guest, pause, terminal }: GuestCommandRuntime, 
   }
 }
 
+/** Describes what is still starting, is moving, or has no complete replica on the remaining nodes. */
 async function findUnsettled(guest: GuestNode, drained: string): Promise<readonly string[]> {
   const [members, instances] = await Promise.all([guest.members(), guest.instances(operationsContract.name)]);
-  // The node has been started again, so slots are moving back to it.
+  // The node has been started again, so data is moving back to it.
   if (members.some(({ name }) => name === drained)) return [];
   const others = instances.filter(({ node }) => node !== drained);
   const conditions = await Promise.all(

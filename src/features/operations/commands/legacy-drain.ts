@@ -7,8 +7,8 @@ import type { GuestCommandRuntime } from '../../../host/commands/command.js';
 const checkEveryMs = 500;
 
 /**
- * Whether this command has to run the checks of the drain for the node. A busy node is retried. If the login may not
- * list streams, the node runs its own checks.
+ * Whether `scalebus drain` has to check on behalf of the node that it is safe to stop. A busy node is retried while
+ * `leftMs`, the remaining wait, is positive. If the login may not list streams, the node runs its own checks.
  */
 export async function misjudgesPartitions(
   { guest, pause }: GuestCommandRuntime,

@@ -27,10 +27,13 @@ export interface RestoreRequest {
   readonly single: boolean;
 }
 
+/** What the config of the restored nodes needs to know about their data. */
 interface Prepared {
   readonly label: string;
   readonly voters: readonly NamedVoter[];
+  /** True if the original cluster had the option `copies`, which the restored one then needs too. */
   readonly hasSinks: boolean;
+  /** The `slots` option with which the MQTT broker has stored its sessions, or `undefined` if there was no broker. */
   readonly brokerSlots: number | undefined;
 }
 
@@ -47,7 +50,11 @@ const singleAddress = '127.0.0.1:7900';
  */
 const checkedFiles = /^(?:scalebus\.json$|logs\/(?:%24state|registry-\d+)\/)/;
 
-/** Implements `scalebus restore`. */
+/**
+ * Implements `scalebus restore`. Without a target directory, it only verifies the backup. Otherwise it writes the data
+ * directories of a separate cluster, which gets a new label, so that it cannot mix with the original. With `single`, it
+ * also writes a config file that runs all its nodes on this machine.
+ */
 export async function restoreBackup(work: CommandRuntime, request: RestoreRequest): Promise<void> {
   const { folder, voter = [], single } = request;
   if (single && voter.length > 0) throw new ClusterError('invalid-options', 'give only one of --single and --voter');
