@@ -18,11 +18,14 @@ import { memberWires } from './wires.js';
 
 export interface ContactDeps {
   readonly host: FeatureHost;
+  /** The firmware versions and progress that this node has received from devices. */
   readonly heard: FirmwareStatusCache;
+  /** Increments the rollout metric for this event. */
   readonly count: (event: string) => void;
   readonly settings: () => RolloutSettings;
   /** The name of a newer rollout that selects the device, if there is one. */
   readonly findSelecting: (info: DeviceInfo) => string | undefined;
+  /** Called with the firmware version and progress in each report of a device that is being checked or updated. */
   readonly onSign: (row: DeviceRow, sign: FirmwareStatus) => void;
 }
 
@@ -39,7 +42,13 @@ export function isSelected(
   return Object.entries(labels).every(([name, value]) => info.labels?.[name] === value);
 }
 
-/** Reads what the cluster knows of the devices of one rollout, and sends them their orders. */
+/**
+ * The access of one firmware rollout to its devices, for `RolloutDriver`. `inspect` finds out whether a device is
+ * online, and what version and progress it has. `send` gives it its order, the command to update, in the dialect of its
+ * device protocol.
+ *
+ * A row is the rollout's state for one device. It is open from the order until the update has succeeded or failed.
+ */
 export class DeviceContact {
   readonly dialect: FirmwareDialect;
   readonly #deps: ContactDeps;
@@ -125,8 +134,9 @@ export class DeviceContact {
   }
 
   /**
-   * Why a device no longer belongs to the rollout, if that is certain. A record without a directory entry may have been
-   * lost with a node, so only an entry or a recorded removal counts as proof.
+   * Why a device no longer belongs to the rollout, if that is certain. `isOurs` is true if it has an open order or
+   * still matches the filter. What the cluster knows of an unregistered device may have been lost with a node, so only
+   * a directory entry or a recorded removal counts as proof.
    */
   async #findWhyLeft({ device, registered, disabled }: DeviceInfo, isOurs: boolean): Promise<string | undefined> {
     if (disabled === true) return 'it is disabled';

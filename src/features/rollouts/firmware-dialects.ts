@@ -6,7 +6,10 @@ import type { FirmwareProtocol } from './machine/rollout-head.js';
 /** Sends a command to one device, and resolves with its output. */
 export type SendCommand = (name: string, input?: unknown) => Promise<unknown>;
 
-/** Maps a firmware update to the commands, events and properties of one device protocol. */
+/**
+ * Maps a firmware update to the commands, events and properties of one device protocol, so that a rollout can treat all
+ * devices alike. An order is the message that instructs a device to download and install a firmware file.
+ */
 export interface FirmwareDialect {
   /**
    * Maximum length of the download URL. It is set only for protocols whose devices can download the file only over
@@ -35,6 +38,7 @@ export interface FirmwareDialect {
    * ends.
    */
   readonly forgetsOrderAtWrite?: boolean;
+  /** Behaviour of these devices that affects when an order is resent or counts as failed. */
   readonly habits?: DeviceQuirks;
   /** Reduces a reported version to the form that users write in the rollout document. */
   shortenVersion?(reported: string): string;

@@ -6,8 +6,8 @@ import { rolloutsRef } from './rollouts-ref.js';
 import { leaderWaitMs, memberWires } from './wires.js';
 
 /**
- * Lets any node serve a device's request for its update order. The leader is called only for products that have a
- * rollout.
+ * Lets any node serve a device that requests its update order, the description of the firmware that it should install.
+ * The request goes to the node that leads the rollouts, but only if the device's product has a rollout.
  */
 export function extend(host: FeatureHost): Pick<DeviceServices, 'firmware'> {
   return {

@@ -29,6 +29,7 @@ export interface FirmwareEvent {
   readonly device: string;
   readonly name: string;
   readonly data: unknown;
+  /** The version and progress that were parsed from `data`. */
   readonly sign: FirmwareStatus;
 }
 
@@ -40,11 +41,12 @@ interface Source {
 const [devicesMax, tenantDevicesMax] = [20_000, 2000];
 
 /**
- * Caches the latest firmware status of each device.
+ * Caches the latest firmware version and update progress of each device, for firmware rollouts. One elected node, the
+ * leader, runs all rollouts, and queries these caches when it checks a device.
  *
  * Every node records the firmware events of all devices, so that the next leader learns what they reported while there
- * was no leader. A node also records when one of its own devices reports the target version, because the directory can
- * lose latest values when a node fails.
+ * was no leader. A node also records when one of its own devices reports the target version, because the device
+ * directory can lose latest values when a node fails.
  */
 export class FirmwareStatusCache {
   readonly #node: HostNode;
@@ -114,8 +116,8 @@ export class FirmwareStatusCache {
 }
 
 /**
- * Topic patterns for one message type of a product. If an edge has a prefix, the topics and ids of its devices begin
- * with it.
+ * Topic patterns for one message type of a product. An edge is a remote node that sends to this cluster. If it has a
+ * prefix, the topics and ids of its devices begin with it.
  */
 function toPatterns(product: string, message: string): readonly string[] {
   const tenant = findTenant(product);

@@ -9,8 +9,9 @@ import { memberWires } from './wires.js';
 const timeoutMs = 5000;
 
 /**
- * Holds back the desired values of a device while it runs an update that a write would abort. `documents` are all
- * rollouts of the cluster.
+ * Installs the hook that holds back the desired values of a device during its firmware update. The cluster normally
+ * writes these values to a device until it reports them, but in some protocols a write aborts the update. `documents`
+ * are all rollouts of the cluster, so call this again whenever they change.
  */
 export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSettings>): void {
   const affected = [...documents].filter(({ protocol }) => dialects[protocol].forgetsOrderAtWrite === true);
@@ -20,7 +21,7 @@ export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSetting
     try {
       return await callWire(host.rpc, memberWires.isUpdating, { device }, { node: host.name, timeoutMs });
     } catch (error) {
-      // Desired state must work without a rollout leader, and a leader of release 98126cf8 does not have this method.
+      // Desired state must work without a rollout leader, and a leader of an earlier release may not have this method.
       host.parts.logger.debug('it is unknown whether a device updates, so it gets its desired values', {
         device,
         error,

@@ -4,7 +4,10 @@ import { rolloutResource } from './options.js';
 import { documentToSettings } from './rollout-settings.js';
 import { rolloutsRef } from './rollouts-ref.js';
 
-/** The resource kind `rollout`. Every node loads the document, and the leader runs it. */
+/**
+ * The resource kind `rollout`, whose documents each describe a firmware update of many devices. Every node loads the
+ * document, and the one node that is elected leader of all rollouts runs it.
+ */
 export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
   const rollout: ResourceKind = {
     check: (document) => void documentToSettings(document),

@@ -13,8 +13,11 @@ import type { RolloutLeader } from './rollout-leader.js';
 import type { AboutRollout, InScope } from './wires.js';
 
 /**
- * Handles the queries and control requests of users on the leader. A caller sees a rollout only if its whole filter is
- * within the caller's device scope.
+ * Handles the queries and control requests of users on the node that leads the firmware rollouts. Each rollout has a
+ * head, which is its overall state, and one row with the state of each device.
+ *
+ * The `scope` of a request lists the device selectors that its user is permitted, and `undefined` permits all. A user
+ * sees a rollout only if its whole device filter is within that scope.
  */
 export class LeaderHandlers {
   readonly #host: FeatureHost;

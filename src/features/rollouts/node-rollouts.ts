@@ -21,10 +21,12 @@ export const election = 'scalebus.rollouts';
 const backoff = { backoffMs: 200, backoffMaxMs: 10_000 };
 
 /**
- * The rollout state of one node. It holds the rollout documents, caches the firmware status of devices, and runs the
- * `RolloutLeader` while this node has won the election.
+ * The state of firmware rollouts on one node. Every node holds the rollout documents and caches the firmware status of
+ * devices. One elected node runs all rollouts in a `RolloutLeader`, and a term is one period in which this node does
+ * so.
  */
 export class NodeRollouts {
+  /** The firmware versions and progress that this node has received from devices. */
   readonly heard: FirmwareStatusCache;
   readonly documents = new Map<string, RolloutSettings>();
   /** Name of the leader node, as last seen by this node. */

@@ -1,3 +1,8 @@
+/**
+ * A rollout is a firmware update of many devices, and an order instructs one device to update. Each `wire` is a method
+ * of the rollout service. The device scope of a caller lists the devices that its role permits, and is passed along
+ * with each request.
+ */
 import { choice, fields } from '../../config/kinds.js';
 import { ClusterError } from '../../base/errors.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';

@@ -26,9 +26,9 @@ const [waitMs, callTimeoutMs, retryMs] = [20_000, 2000, 500];
 const fanOut = 2;
 
 /**
- * Delays the acknowledgement of a progress message until the progress would survive a failure of this node: another
- * node has cached it, or it is in the registry. A device does not resend an acknowledged message, so the next leader
- * would otherwise assume that the device never got its order.
+ * Delays the acknowledgement of a device's firmware progress message until the progress would survive a failure of this
+ * node: another node has cached it, or the leader of the rollouts has stored it in the registry. A device does not
+ * resend an acknowledged message, so the next leader would otherwise assume that the device never got its update order.
  */
 export class ProgressTracker {
   readonly #deps: TrackerDeps;
@@ -38,7 +38,10 @@ export class ProgressTracker {
     this.#deps = deps;
   }
 
-  /** `documents` are all rollouts of the cluster. If there are none, the hook is removed from the gateways. */
+  /**
+   * Installs the hook that the device gateways of this node call before they acknowledge a message. `documents` are all
+   * rollouts of the cluster. If there are none, the hook is removed.
+   */
   configure(documents: Iterable<RolloutSettings>): void {
     const all = this.#dialects;
     all.clear();
@@ -48,6 +51,7 @@ export class ProgressTracker {
     messageHoldOf(this.#deps.host).keep = all.size === 0 ? undefined : (device, message) => this.#hold(device, message);
   }
 
+  /** Returns `undefined` for a message without progress. Otherwise resolves with whether the progress was stored. */
   #hold(device: DeviceRef, message: DeviceMessage): Promise<boolean> | undefined {
     const productDialects = this.#dialects.get(device.product);
     if (productDialects === undefined) return undefined;

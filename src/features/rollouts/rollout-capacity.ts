@@ -2,12 +2,15 @@ import { findTenant } from '../../base/tenant-names.js';
 import { storedBytesOf } from './machine/device-rows.js';
 
 /**
- * Maximum number of devices in all rollouts of an owner. The limit exists because the leader and the registry hold the
- * rows in memory.
+ * Maximum number of devices in all firmware rollouts of the operator (who runs the cluster), of one tenant, and of all
+ * tenants together. The limits exist because the leader and the registry hold the state of each device in memory.
  */
 export const rolloutLimits = { ofOperator: 200_000, ofTenant: 20_000, ofAllTenants: 100_000 } as const;
 
-/** How much a device counts against `rolloutLimits`: one for each 100 bytes of its name, rounded up. */
+/**
+ * The weight of a device, which is how much it counts against `rolloutLimits`: one for each 100 bytes of its name,
+ * rounded up.
+ */
 export function weightOf(device: string): number {
   return Math.ceil(storedBytesOf(device) / 100);
 }

@@ -1,3 +1,9 @@
+/**
+ * A rollout updates the firmware of many devices, and one elected node, the leader, runs all rollouts. The head of a
+ * rollout is its overall state, and a row is the state of one device. An order is the message that instructs a device
+ * to update, and is open until the update has ended. A check reads the connection state, version and progress of a
+ * device.
+ */
 import { readField } from '../../base/errors.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Random } from '../../base/random.js';
@@ -28,6 +34,7 @@ import type { TenantPhase } from '../../cluster/access/tenant.js';
 export interface RolloutDriverDeps {
   readonly host: FeatureHost;
   readonly files: Pick<Files, 'sign'>;
+  /** The firmware versions and progress that this node has received from devices. */
   readonly heard: FirmwareStatusCache;
   readonly count: (event: string) => void;
   readonly isLeading: () => boolean;
@@ -37,13 +44,16 @@ export interface RolloutDriverDeps {
   readonly onStep: (listener: () => void) => Unlisten;
   /** Resolves when all decisions made so far are stored in the registry. */
   readonly stored: () => Promise<void>;
+  /** Returns the name of a newer rollout that has a row for the device. */
   readonly findNewer: (rollout: RolloutDriver, device: string) => string | undefined;
   /**
    * Returns the name of a newer rollout whose filter selects the device. `findNewer` is not enough, because a finished
    * rollout has no row for a new device.
    */
   readonly findSelecting: (rollout: RolloutDriver, info: DeviceInfo) => string | undefined;
+  /** Returns true if any rollout of the product has an open order for the device. */
   readonly isBusy: (rollout: RolloutDriver, device: string) => boolean;
+  /** Counts the open orders of earlier rollouts of the same document. */
   readonly countEarlier: (rollout: RolloutDriver) => number;
 }
 
@@ -194,7 +204,8 @@ export class RolloutDriver {
     const row = this.machine.rows.find(device);
     if (row === undefined) return undefined;
     if (this.machine.onPull(row)) void this.#checkDevice(row);
-    // Wait for an order in flight. It must not arrive after the progress that this reply causes.
+    // Wait for an order in flight. It must not arrive after the progress that this reply causes. A `work` of `look` is
+    // a check.
     const isSettled = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
     await waitUntil(host.parts.clock, pullWaitMs, isSettled, onStep);
     if (row.state === 'ordered' && row.has !== 'yes') await stored();
@@ -321,5 +332,6 @@ interface DeviceList {
   readonly added: (readonly [device: string, state: 'online' | 'absent'])[];
   /** For each device that a newer rollout selects, the name of that rollout. */
   readonly newer: Map<string, string>;
+  /** False if devices were omitted because the capacity limit was reached. */
   isWhole: boolean;
 }

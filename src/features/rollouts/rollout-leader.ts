@@ -1,3 +1,8 @@
+/**
+ * A rollout updates the firmware of many devices, as its resource document describes. Its head is its overall state,
+ * and a row is the state of one device. An order is the message that instructs a device to update, and is open until
+ * the update has ended. A rollout is retired when its document is deleted or describes another update.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { WarningLog } from '../../base/warning-log.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';

@@ -25,6 +25,7 @@ import {
   wires,
 } from './wires.js';
 
+/** The running leader and its request handlers (`answers`), which exist only on the node that currently leads. */
 type Term = NonNullable<NodeRollouts['term']>;
 type Call = Pick<CallContext, 'headers' | 'signal'>;
 
@@ -46,7 +47,11 @@ const inputs = {
   retry: fields({ ...named, device: text({ max: 1000 }) }),
 };
 
-/** The handlers of the rollout service on any node. They forward calls to the leader, and wait while there is none. */
+/**
+ * The handlers of the service for firmware rollouts on any node. One elected node, the leader, runs all rollouts, so
+ * the handlers forward calls to it, and wait while there is none. Only `heard` and `keep` stay local: they read and
+ * write this node's cache of the progress that devices have reported.
+ */
 export function rolloutHandlers(
   host: FeatureHost,
   node: NodeRollouts,
@@ -172,6 +177,10 @@ class LeaderRoute {
   }
 }
 
+/**
+ * Whether a forwarded call may be sent again. `retry` and `resume` are not idempotent, so they are repeated only if
+ * they cannot have run.
+ */
 function mayRetry({ name }: Wire, error: ClusterError): boolean {
   if (error.code === 'unavailable') return true;
   const isLost = isFailover(error) || error.code === 'stopped';

@@ -9,6 +9,7 @@ export interface RolloutChanges {
   readonly id: string;
   readonly head: RolloutHead | undefined;
   readonly rows: DeviceRows;
+  /** The numbers of the pages of `rows` that have changed. */
   readonly pages: readonly number[];
 }
 
@@ -22,8 +23,9 @@ const pagesPerGroup = 32;
 const [commitWritesMax, commitLengthMax] = [64, 300_000];
 
 /**
- * Stores the rollouts in the registry. Each commit is conditional on the leader's lock, so a replaced leader cannot
- * write.
+ * Stores the firmware rollouts in the registry, so that the next leader can continue them. A rollout has one key for
+ * its head, which is its overall state, and one key for each page of rows, which are the states of its devices. Each
+ * commit is conditional on the leader's lock, so a replaced leader cannot write.
  */
 export class RolloutStore {
   readonly #registry: Registry;
@@ -44,7 +46,8 @@ export class RolloutStore {
 
   /**
    * Stores the heartbeat of the leader: the current time while a rollout is running, or `undefined` while none is. A
-   * halt caused by an old heartbeat MUST be stored first, because this call overwrites the evidence.
+   * new leader halts the running rollouts if the heartbeat is old, because they may come from a backup. Such a halt
+   * MUST be stored first, because this call overwrites the evidence.
    */
   async writeHeartbeat(nowMs: number | undefined): Promise<void> {
     const heartbeatMs = this.#heartbeatMs;

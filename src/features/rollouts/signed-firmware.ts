@@ -13,14 +13,16 @@ const reuseMs = 5000;
 const expiryMarginMs = 60_000;
 
 /**
- * Signs the URL of a rollout's firmware file. The URL is signed when an order is sent, so a device that returns after
- * weeks gets a valid one.
+ * Creates the orders of a rollout, the messages that instruct devices to update. Each has a signed URL, which allows
+ * the download of the firmware file for a limited time. The URL is signed when an order is sent, so a device that
+ * returns after weeks gets a valid one.
  */
 export class SignedFirmware {
   readonly #files: Pick<Files, 'sign'>;
   readonly #clock: Clock;
   readonly #machine: RolloutMachine;
   #signing: Promise<SignedFile | undefined> | undefined;
+  /** When the last signing ended. It is `Infinity` while one is in flight, so that callers share it. */
   #signedAt = -Infinity;
 
   constructor(files: Pick<Files, 'sign'>, clock: Clock, machine: RolloutMachine) {

@@ -1,3 +1,7 @@
+/**
+ * Translates the requests and responses of rollout operations for tenants. A tenant sees its rollouts, products,
+ * devices and files under its own names. Inside the cluster, these have a tenant prefix, and are called cluster names.
+ */
 import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName } from '../../host/operations/tenant-call.js';
 import type { RolloutDevicePage, RolloutStatus } from './api.js';

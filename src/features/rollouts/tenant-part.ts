@@ -6,8 +6,9 @@ import { readHeads } from './rollout-store.js';
 import { rolloutsRef } from './rollouts-ref.js';
 
 /**
- * Reports the stored rollout progress of tenants for cleanup. Only the leader writes it, and the leader deletes the
- * progress of a rollout that has no document.
+ * Reports the rollout progress that the registry stores for each tenant, so that it is deleted when the tenant is
+ * removed. Only the leader of the rollouts writes the progress, and it deletes that of a rollout without a document. So
+ * the cleanup only has to make the leader compare its rollouts with the documents.
  */
 export function extend(host: FeatureHost): TenantPart {
   // Start the feature here: after a restart, there is no leader unless a document still exists.

@@ -1,3 +1,4 @@
+/** The service of firmware rollouts. Each "wire" declares one of its methods. */
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
@@ -47,7 +48,13 @@ export const wires = {
   watch: defineWire(rolloutService, 'watch', stream<AboutRollout, RolloutStatus>()),
 };
 
-/** The methods for other nodes. */
+/**
+ * The methods for other nodes:
+ * - `order` returns the update order for a device that requests one, or `null`.
+ * - `isUpdating` returns whether a device has an unfinished order.
+ * - `heard` returns the version and progress that the called node has received from a device.
+ * - `keep` caches the progress of a device on the called node, so that it survives a failure of the caller.
+ */
 export const memberWires = {
   order: defineWire(rolloutService, 'order', call<{ readonly device: string }, FirmwareOrder | null>(idempotent)),
   isUpdating: defineWire(rolloutService, 'isUpdating', call<{ readonly device: string }, boolean>(idempotent)),

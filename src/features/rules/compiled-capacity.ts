@@ -5,6 +5,7 @@ import { type HeapPool, HeapShare } from './fields/rule-weight.js';
 
 type Named = Pick<ResourceDocument, 'name' | 'tenant'>;
 
+/** The heap that one rule uses, and the tenant to which it counts. */
 interface Share {
   readonly tenant: string | undefined;
   readonly bytes: number;
@@ -24,8 +25,9 @@ const remedy = 'remove other rules, apply fewer at once, or raise --max-old-spac
 const checkedMs = 60_000;
 
 /**
- * Accounts for the heap that the compiled rules of one node use. Only new rules are limited, so that stored rules
- * always start.
+ * Accounts for the heap that the compiled rules of one node use, so that applying rules cannot exhaust it. A new rule
+ * is first a draft, which reserves memory while it compiles and is rejected if it does not fit. It is then checked
+ * (validated, but not yet started), and finally running. Only drafts are limited, so that stored rules always start.
  */
 export class CompiledCapacity {
   readonly #clock: Pick<Clock, 'now'>;

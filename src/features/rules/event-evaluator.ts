@@ -6,16 +6,24 @@ import type { RuleScheduler } from './scheduling/rule-scheduler.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleJoins } from './state/rule-joins.js';
 
-/** For a stateful rule, the key of the event. For a stateless rule, whether the event passes `where`. */
+/**
+ * The result of an `EventEvaluator`. For a stateful rule, it is the key of the event: the string, such as a device id,
+ * that selects which of the rule's states gets it. For a stateless rule, it is whether the event passes the filter
+ * `where`.
+ */
 export type Verdict = string | boolean;
 
 /**
- * Evaluates the expressions that a rule needs before it accepts an event. Without `event` it evaluates only `where`
- * (see `isWhereFirst`). Returns a promise if the evaluation yields to the event loop.
+ * Evaluates the expressions that a rule needs before it accepts an event. `given` is the message as it arrived, and
+ * `event` is the full form with the captures of its topic. If `where` does not need those, the caller may omit `event`
+ * to save an allocation, and only `where` is evaluated. Returns a promise if the evaluation yields to the event loop.
  */
 export type EventEvaluator = (given: RuleMessage, event: RuleEvent | undefined) => Verdict | Promise<Verdict>;
 
-/** Creates the `EventEvaluator` function for one version of a rule. */
+/**
+ * Creates the `EventEvaluator` function for one version of a rule. Only a stateful rule has a `role`. `joins` looks up
+ * the extra values that the rule's field `with` names.
+ */
 export function createEventEvaluator(
   rule: CompiledRule,
   joins: RuleJoins | undefined,
@@ -56,7 +64,8 @@ export function findKey(rule: CompiledRule, event: RuleMessage): string | undefi
 }
 
 /**
- * Evaluates `each`. A tenant's key is copied, because a substring of the topic would retain the whole topic in memory.
+ * Evaluates `each`, the expression for the key. A tenant's key is copied, because a substring of the topic would retain
+ * the whole topic in memory.
  */
 function keyOf({ each, budget }: CompiledRule, event: RuleMessage): string {
   const key = each?.(event) ?? singleKey;

@@ -1,3 +1,9 @@
+/**
+ * Runs rules and receivers as resources, which are documents in the registry that nodes start and update. A rule says
+ * which events to take and what to do with them. A receiver sends alarms to a mailbox, a webhook or a chat. A draft is
+ * a document that is being validated before its commit. It is checked more strictly than a stored one, which must still
+ * start after the cluster has changed.
+ */
 import { must } from '../../base/assert.js';
 import { base64ToBytes } from '../../base/base64.js';
 import type { WallClock } from '../../expression/api.js';
@@ -43,6 +49,7 @@ const shortLengthMax = 8192;
 
 const stepLists: ReadonlySet<string> = new Set(['steps', 'parallel', 'else', 'escalate', 'onfailure']);
 
+/** The servers that a new rule may reach, and the heap that it may use. */
 type DraftLimits = Pick<SecretSource, 'reach' | 'heap'>;
 
 /**

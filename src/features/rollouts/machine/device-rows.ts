@@ -1,3 +1,8 @@
+/**
+ * The per-device state of a firmware rollout, with one row for each device. An order is the message that instructs a
+ * device to update, and is open until the update has ended. A check reads the connection state, version and progress of
+ * a device. `RolloutMachine` makes the decisions, and its driver does the I/O on the node that leads the rollouts.
+ */
 import { utf8Length } from '../../../base/text.js';
 import type { RolloutDeviceState } from '../api/rollout-states.js';
 
@@ -14,7 +19,10 @@ export interface DeviceRow {
   readonly state: RowState;
   /** Number of manual retries. It is part of the order id. */
   readonly attempt: number;
-  /** The round (`RolloutHead.round`) in which the device got its order, or 0 if it has none. */
+  /**
+   * The round in which the device got its order, or 0 if it has none. Failures are counted per round, and a new one
+   * begins with each wave and when a halted rollout is resumed.
+   */
   readonly round: number;
   readonly orderedMs: number;
   /** Time from `orderedMs` to the last resend of the order. */

@@ -1,3 +1,8 @@
+/**
+ * What a firmware rollout learns from its devices, independent of their protocol. An order is the message that
+ * instructs a device to update.
+ */
+
 /** The progress that a device reports during its update. */
 export interface Progress {
   readonly state: 'downloading' | 'installing' | 'failed';

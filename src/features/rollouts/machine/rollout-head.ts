@@ -1,3 +1,7 @@
+/**
+ * The settings and the overall state (the "head") of a firmware rollout. A rollout updates devices in stages called
+ * waves. Each device gets an order, the message that instructs it to update, which is open until the update has ended.
+ */
 import type { RolloutState } from '../api/rollout-states.js';
 
 /** The message format in which devices receive an order and report their progress. */
@@ -82,7 +86,10 @@ export function replaces(head: RolloutHead, other: RolloutHead): boolean {
   return later === 0 ? head.settings.name > other.settings.name : later > 0;
 }
 
-/** Returns the cumulative number of orders allowed by the end of the current wave. The last wave has no limit. */
+/**
+ * Returns the cumulative number of orders allowed by the end of the current wave. `total` is the number of devices that
+ * are not skipped. The last wave has no limit.
+ */
 export function countWave({ settings: { waves }, wave }: RolloutHead, total: number): number {
   const size = waves[wave];
   if (size === undefined || wave === waves.length - 1) return Infinity;
@@ -90,8 +97,8 @@ export function countWave({ settings: { waves }, wave }: RolloutHead, total: num
 }
 
 /**
- * Returns the size of each wave and the orders issued in it. `total` is as in `countWave`, and `waiting` counts the
- * devices that still need an order.
+ * Returns the size of each wave and the orders issued in it. `total` counts the devices that are not skipped, and
+ * `waiting` those that still need an order.
  */
 export function countWaves(
   head: RolloutHead,

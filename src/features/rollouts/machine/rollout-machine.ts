@@ -1,3 +1,9 @@
+/**
+ * A rollout updates the firmware of many devices in stages called waves, so that a bad firmware is noticed early. An
+ * order is the message that instructs one device to update, and is open until the update has ended. The head is the
+ * overall state of the rollout, and a row is the state of one device. A row's `has` says whether the device has
+ * received its order, and its `work` is the check (`look`) or order (`send`) that is in flight.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './device-rows.js';
@@ -367,8 +373,8 @@ export class RolloutMachine {
   }
 
   /**
-   * Halts the rollout if too many devices of the round have failed, or starts the next wave if the current one is
-   * complete.
+   * Halts the rollout if too many devices have failed in the current round, or starts the next wave if the current one
+   * is complete. A round begins with each wave, and when a halted rollout is resumed.
    */
   #evaluateWave(): void {
     const { state, settings, wave, round } = this.#head;
@@ -472,6 +478,10 @@ export class RolloutMachine {
     if (!row.isAsking) this.#orders.push(row);
   }
 
+  /**
+   * Ends the row as `replaced`, and returns true, if a newer rollout has the device. `selecting` is the name of a newer
+   * rollout whose filter selects it.
+   */
   #yieldsToNewer(row: DeviceRow, selecting?: string): boolean {
     const newer = this.#environment.findNewer(row.device) ?? selecting;
     if (newer !== undefined) this.#end(row, 'replaced', `the newer rollout ${newer} has it`);
@@ -492,4 +502,8 @@ function isUnfinished(row: DeviceRow): boolean {
   return isOpen(row) || row.state === 'waiting' || row.state === 'failed';
 }
 
+/**
+ * The value of `fileError` until the file has been checked for the first time. It blocks orders, but is not reported as
+ * a problem.
+ */
 const uncheckedFile = 'it checks the file';
