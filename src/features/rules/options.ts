@@ -1,3 +1,9 @@
+/**
+ * Declares the fields of a rule file. A rule takes the events of some topics (`from`), filters them, optionally keeps
+ * state such as windows or an alarm, and passes each result, its output, to actions such as `to` or `http`. State is
+ * kept per key, which is the result of `each`, such as the id of a device. `RuleReader` validates rules against these
+ * declarations, and the reference manual is generated from their comments.
+ */
 import type { Field } from '../../config/field.js';
 import { boolean, choice, count, duration, either, fields, having, lazy, list, map, text } from '../../config/kinds.js';
 import { retry } from '../../config/retry-field.js';

@@ -16,6 +16,10 @@ import { joinRetries, type RetrySlot, type StepTarget } from './step-retries.js'
 const outputsKey = Symbol('kept outputs');
 
 export interface OutputTrackerDeps {
+  /**
+   * Delivers published events to the sinks: the streams, bridges and rules that must store an event before it is
+   * acknowledged.
+   */
   readonly sinks: Pick<Sinks, 'keepOutput' | 'mayBeListed'>;
   readonly clock: Clock;
   readonly cancel: CancelToken;
@@ -42,8 +46,12 @@ export class OpenStep implements Live<OpenStep> {
 }
 
 /**
- * Tracks the outputs that the actions for one message send to streams, bridges and other rules, until they are stored.
- * Steps do not wait for that, so an unavailable stream does not delay an alarm.
+ * Tracks the outputs that the actions of a rule send to streams, bridges and other rules for one message, until those
+ * have stored them. With replication, a report must not be acknowledged, nor a stored output deleted, while its results
+ * could still be lost with this node. The code that runs the actions therefore attaches a tracker to the message, and
+ * awaits `whenStored`.
+ *
+ * The steps of the rule do not wait for that themselves, so an unavailable stream does not delay an alarm.
  */
 export class OutputTracker {
   readonly #deps: OutputTrackerDeps;
@@ -89,8 +97,8 @@ export class OutputTracker {
   }
 
   /**
-   * Returns the first attempt, whose failure the step reports. Retries continue in the background while the stream or
-   * bridge is unavailable.
+   * Sends an output to a stream or bridge by calling `attempt`. Returns the first attempt, whose failure the step
+   * reports. Retries continue in the background while the target is full or unavailable.
    */
   send<Result>(target: StepTarget, attempt: () => Promise<Result>): Promise<Result> {
     const first = attempt();

@@ -1,12 +1,16 @@
 import { segmentToText, type TopicPattern } from '../../base/topic.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 
-/** Returns the unescaped topic captures of an event, in a new object. */
+/**
+ * Returns the unescaped captures of an event, in a new object. A capture is a named wildcard in a rule's `from`, which
+ * becomes a variable of its expressions: for `/room/{room}`, the topic `/room/kitchen` gives `{ room: 'kitchen' }`.
+ */
 export type CaptureReader = (event: BusEvent) => Record<string, string>;
 
 /**
- * Creates a fast reader if the rule has a single pattern. The bus has already matched the topic, so the reader only
- * scans it up to the last capture.
+ * Creates the capture reader for the patterns of a rule. With a single pattern it has a fast path: the bus has already
+ * matched the topic, so the reader jumps from one wildcard to the next. `skip` is the number of literal characters
+ * before a wildcard, counted from the previous one.
  */
 export function createCaptureReader([pattern, ...others]: readonly TopicPattern[]): CaptureReader {
   if (pattern === undefined || others.length > 0) return unescapeCaptures;

@@ -63,6 +63,9 @@ export function* compileRulesInSlices(
   return errors.length > 0 ? { kind: 'faulty', faults: errors } : { kind: 'rules', rules };
 }
 
+/**
+ * Adds the program's custom steps to the built-in ones. Throws `invalid-options` if a name is malformed or reserved.
+ */
 function addSteps(own: RuleSteps): RuleSteps {
   for (const name of Object.keys(own)) {
     const isFree = !Object.hasOwn(fixedSteps, name) && !RuleReader.commonFields.includes(name);

@@ -15,7 +15,10 @@ import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reade
 export interface RuleSource extends SecretSource {
   readonly file: string;
   readonly text: string;
-  /** Fields that the caller reads itself. */
+  /**
+   * Additional fields that a rule may have, such as `kind`, and that the caller reads itself. If it is set, documents
+   * with another `kind` than `rule` are skipped.
+   */
   readonly otherFields?: readonly string[];
 }
 
@@ -33,7 +36,11 @@ const fileLengthMax = 1_000_000;
 const examplesMax = 50;
 const beginning = { line: 1, column: 1 };
 
-/** Compiles the documents of one rule file, and collects their errors. */
+/**
+ * Compiles one YAML rule file for `compileRules`. It splits the file into documents, reports YAML errors in terms that
+ * the author can act on, and passes each document to a `RuleReader`. All errors are collected in `errors`, with their
+ * position and a valid example.
+ */
 export class RuleFile {
   readonly errors: RuleFault[] = [];
   readonly #source: RuleSource;

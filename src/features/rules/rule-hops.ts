@@ -1,3 +1,7 @@
+/**
+ * Breaks cycles of rules. The event that one rule publishes can trigger another rule, or the same one again. Each
+ * published event therefore carries a header that counts its hops: the rules that it has passed through.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { orderHeader } from '../devices/api/machine/report-order.js';
 import type { RuleMessage } from './api.js';
@@ -31,8 +35,9 @@ export function countHop(message: RuleMessage, topic: string): Readonly<Record<s
 }
 
 /**
- * Returns the factor, from 1 to 2, by which a rule's limits grow for an event that awaits its acknowledgement. It
- * increases with each hop, because otherwise full rules that feed each other would deadlock.
+ * Returns the factor, from 1 to 2, by which a rule multiplies its queue limits for an event whose sender waits for an
+ * acknowledgement. The factor grows with each hop, so an event that is further along a chain still fits into a queue
+ * that is full for new ones. Otherwise full rules that feed each other would deadlock.
  */
 export function findFillMax(headers: RuleMessage['headers']): number {
   return 1 + Math.min(readHops(headers), hopsMax) / hopsMax;

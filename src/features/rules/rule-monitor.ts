@@ -42,8 +42,11 @@ interface MonitorDeps {
 interface Failures {
   readonly events: FailureStreak;
   readonly actions: FailureStreak;
+  /** The topics whose last event the alarm could not evaluate. */
   readonly topics: FailingTopics;
+  /** Limits the errors that are written to the node's log. */
   readonly causes: WarningLimit;
+  /** Limits the messages that are written to the logs of devices. */
   readonly devices: WarningLimit;
   readonly removeCheck: Unlisten | undefined;
 }
@@ -249,6 +252,7 @@ export class RuleMonitor {
     return `it cannot judge the last events of ${this.#nameFailing(toOwnName)}, so their alarms may be wrong; see its last error`;
   }
 
+  /** Counts an output that a timer or a user caused, and not an event. */
   fired(message: RuleMessage): void {
     this.counters.fired += 1;
     this.#outputCount += 1;
@@ -256,8 +260,9 @@ export class RuleMonitor {
   }
 
   /**
-   * Records a failure after the event had its outcome, or without an event. With `isReplaced`, an earlier version
-   * failed, so the rule does not count as failing.
+   * Records a failure that happened after the outcome of its event was counted, or without an event, such as that of an
+   * action. `isReplaced` means that it belongs to an earlier version of the rule, so the current one does not count as
+   * failing.
    */
   outputFailed(error: unknown, message?: RuleMessage, isReplaced = false): void {
     const missing = findMissingField(error);
@@ -477,6 +482,7 @@ export class RuleMonitor {
     return this.#failures;
   }
 
+  /** Returns what keeps failing, as words for a warning: `events` or `someDevicesLabel`, and `actions`. */
   #findFailing(): readonly string[] {
     if (this.#failures === undefined) return [];
     const [{ events, actions, topics }, nowMs] = [this.#failures, this.#deps.clock.now()];

@@ -1,3 +1,11 @@
+/**
+ * The types that `RunningRule`, which runs one rule on this node, shares with its two processors (`StatelessProcessor`
+ * and `StatefulProcessor`).
+ *
+ * A rule belongs either to a tenant or to the operator, who runs the cluster. The cost of its expressions is counted in
+ * steps, about one per CEL operator. An acknowledged event is one whose sender, such as a device, waits until the rule
+ * has safely accepted it. `RuleSink` receives those events.
+ */
 import { must } from '../../base/assert.js';
 import type { CancelToken } from '../../base/cancel.js';
 import type { LiveList } from '../../base/collections/live-list.js';
@@ -60,11 +68,15 @@ export type Replication =
 /** The parts that are replaced together when the source of the rule changes. */
 export interface RuleVersion {
   readonly rule: CompiledRule;
+  /**
+   * Evaluates an event: whether it passes `where` in a stateless rule, or which key it belongs to in a stateful one.
+   */
   readonly judge: EventEvaluator;
   /** Runs the actions for an event of a stateless rule, or for an output of a stateful one. */
   readonly runActions: RunActions;
   /** `undefined` for a stateless rule without `with`. */
   readonly joins: RuleJoins | undefined;
+  /** Relates the rule's keys to devices, so that the state of a removed device can be deleted. */
   readonly removed: RemovedDevices;
 }
 
@@ -75,7 +87,9 @@ export interface RuleParts {
   readonly tenancy: Tenancy;
   readonly replication: Replication;
   readonly monitor: RuleMonitor;
+  /** Queues the rule's notifications, and passes its alarm changes to the receivers (mail, webhook or chat). */
   readonly messages: RuleMessages;
+  /** Clears the active alarms when their state is discarded, as when the rule is deleted. */
   readonly alarmEnds: AlarmEnds;
   /** Cancelled at the end of `stop`, or earlier if running actions exceed the drain timeout. */
   readonly cancel: CancelToken;
@@ -85,7 +99,10 @@ export interface RuleParts {
   readonly attributes: () => RuleAttributes | undefined;
 }
 
-/** Returns the host, which state, joins and device attributes require. Throws if there is none. */
+/**
+ * Returns the host: the node's services that rules with state, joins or device attributes require. Throws if there is
+ * none.
+ */
 export function ruleHostOf({ deps }: RuleParts): RuleHost {
   return must(deps.host, 'a host for a rule with state');
 }
@@ -98,8 +115,8 @@ export function findQuota({ tenancy }: RuleParts): TenantQuota | undefined {
 }
 
 /**
- * Returns the dependencies common to both uses of placement: the state of a stateful rule, and the stored events of a
- * stateless one.
+ * Returns the dependencies of a `KeyedRule`, which keeps replicated data per key on the node that owns the key. A
+ * stateful rule uses one for its state, and a stateless rule for the events whose actions have not finished.
  */
 export function partsToKeyedDeps(
   parts: RuleParts,

@@ -1,3 +1,8 @@
+/**
+ * Builds the last part of a running rule: a function that passes a message through the remaining filters and then runs
+ * the actions. These filters are `everyMs` in a rule without `each`, and the custom filters that the program has
+ * registered. `RunningRule` builds the function once for each version of the rule.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { findMissingField } from '../../expression/missing-fields.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.js';
@@ -21,8 +26,9 @@ export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'servi
 const outputOf: RuleValue = (message) => message.output;
 
 /**
- * Builds the function that runs for each confirmed output of a stateful rule: the program's custom filters, and then
- * the actions.
+ * Builds the function for a stateful rule. It runs for each output, such as a closed window or an alarm change, once
+ * the state change behind it is stored. A notification that `every` has delayed has passed the filters before, and
+ * skips them.
  */
 export function buildForOutputs(
   rule: CompiledRule,
@@ -74,6 +80,10 @@ export function buildForEvents(
   };
 }
 
+/**
+ * Runs the filters before the actions, and counts exactly one outcome for each event, however many messages the filters
+ * emit.
+ */
 function withFilters(rule: CompiledRule, context: RuleContext, monitor: RuleMonitor, actions: RunActions): RunActions {
   const { counters } = monitor;
   const filters = rule.filters.map((create) => create(context));

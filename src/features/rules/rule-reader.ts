@@ -43,6 +43,7 @@ export interface CompiledRule extends RuleMemory {
   readonly total: TotalPlan | undefined;
   readonly placement: RulePlacement;
   readonly capturesOf: CaptureReader;
+  /** The device attributes, such as labels and settings, that the rule's expressions read. */
   readonly attributes: AttributesPlan;
   /** Computes the key of the events that the rule publishes. */
   readonly key: RuleValue<string> | undefined;
@@ -52,7 +53,7 @@ export interface CompiledRule extends RuleMemory {
    * True if a filter or an action can still be running after all outputs that were sent synchronously have been stored.
    */
   readonly mayWait: boolean;
-  /** The step budget of the tenant. Only a tenant's rule has one. */
+  /** Limits how many evaluation steps the tenant's rules may use over time. Only a tenant's rule has one. */
   readonly budget: Budget | undefined;
   /** Counts evaluation steps, so that long work can yield. Only the operator's rules have one. */
   readonly meter: WorkMeter | undefined;
@@ -232,7 +233,8 @@ export class RuleReader {
 
   /**
    * Returns the valid patterns, or `undefined` if they are too large. A short string with alternatives can expand to
-   * hundreds of patterns.
+   * hundreds of patterns. The segment limit applies only to a new rule of a tenant, which is the only case in which
+   * `secrets.reach` is set.
    */
   #admitPatterns(rule: FileField, from: readonly SourceText[], weight: RuleWeight): readonly string[] | undefined {
     const valid = from.filter((placed) => this.#isPattern(placed));
@@ -289,8 +291,8 @@ export class RuleReader {
 }
 
 /**
- * Accounts for the heap of the patterns before they are expanded. If there are too many, it reports an error and
- * returns false.
+ * Adds the heap of the patterns to the rule's estimated size (`weight`) before they are expanded. Reports an error and
+ * returns false if they do not fit, or if a new rule of a tenant has too many.
  */
 function takeCapacity(rule: FileField, weight: RuleWeight, patterns: readonly string[]): boolean {
   const count = countPatterns(patterns);
@@ -301,6 +303,10 @@ function takeCapacity(rule: FileField, weight: RuleWeight, patterns: readonly st
   return false;
 }
 
+/**
+ * True if the rule keeps state per key. Only a stateful rule has a `role`, which is the name under which its state is
+ * placed on nodes.
+ */
 function hasKeys({ each, role }: RuleMemory): boolean {
   return each !== undefined && role !== undefined;
 }

@@ -64,7 +64,10 @@ export class RuleRunner implements Startable {
     return this.#rules.flatMap((rule) => rule.lags());
   }
 
-  /** Returns the error for the resource status of a tenant's rule. The runner of a resource has exactly one rule. */
+  /**
+   * Returns the error for the resource status of a tenant's rule that keeps failing, or cannot send its notifications.
+   * The runner of a resource has exactly one rule.
+   */
   findTenantError(): string | undefined {
     const [rule] = this.#rules;
     if (rule === undefined || findTenant(rule.rule.name) === undefined) return undefined;

@@ -12,9 +12,10 @@ import type { SharedTable } from './quota/shared-tables.js';
 const idsMax = 20_000;
 
 /**
- * Passes an event to a rule, or to its next stage. Only an acknowledged event has an `id`, and only for such an event
- * can the call throw or reject. The event may be acknowledged once the call has completed. `isOwn` means that this node
- * created the id and sent it nowhere else, so the event is never redelivered after a success.
+ * Passes an event to a rule, or to its next stage. Only an event whose sender waits for an acknowledgement has an `id`,
+ * and only for such an event can the call throw or reject. The event may be acknowledged once the call has completed.
+ * `isOwn` means that this node created the id and sent it nowhere else, so the event is never redelivered after a
+ * success.
  */
 export type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void | Promise<void>;
 
@@ -25,7 +26,14 @@ export function groupOf(rule: string): string {
   return `rule/${rule}`;
 }
 
-/** Registers a rule as a sink, and passes it the events that await their acknowledgement. */
+/**
+ * Makes the acknowledgement of a device's report wait for one rule. A sink is a stream, rule or bridge that must have
+ * accepted a report before the device is acknowledged. This class registers the rule as a sink, and passes these events
+ * to `RunningRule`, which receives all other events from the bus.
+ *
+ * While a rule is stuck, its reports are acknowledged anyway and stored in a stream, its backlog. They arrive here
+ * later, with their original time.
+ */
 export class RuleSink {
   readonly #sinks: RuleSinks;
   readonly #name: string;
@@ -38,6 +46,7 @@ export class RuleSink {
   /** For each backlog event in progress, by id: the time at which it entered the backlog. */
   readonly #timesMs = new Map<string, number>();
   readonly #id: string;
+  /** This node's registration as one that runs the sink. */
   #claim: Claim | undefined;
 
   constructor(sinks: RuleSinks, name: string, take: TakeEvent, taken: TakenIds = new BoundedMap(idsMax)) {
@@ -62,6 +71,7 @@ export class RuleSink {
 
   /**
    * Registers a version of the rule. Resolves when no node acknowledges a report without delivering it to this version.
+   * `roles` names the replicated state of the rule. The rule's own `role` is set only if it is stateful.
    */
   async use({ name, from, role }: CompiledRule, roles: readonly SinkRole[]): Promise<void> {
     // A scheduled rule receives no events. It is still registered if it has roles, because other nodes must hold its
@@ -89,8 +99,11 @@ export class RuleSink {
   }
 
   /**
-   * Releases the claim. See `RuleRunner.stop` for the reasons. With any other reason the rule stays registered, so
-   * reports wait for it.
+   * Stops serving the sink on this node. `reason` decides what becomes of the registration:
+   * - `deleted`: no node runs the rule any more, so the sink is removed.
+   * - `ended`: the program has stopped the rule, so this node withdraws.
+   * - `removed`: the rule continues on other nodes, so this node hands it over.
+   * - any other: the rule stays registered, so reports wait for it.
    */
   async stop(reason: string | undefined): Promise<void> {
     const claim = this.#claim;

@@ -1,3 +1,7 @@
+/**
+ * The data with which the console and the command line show a rule: its diagram, and its activity in a dry run or a
+ * tap. A dry run runs the rule on given events and sends nothing. A tap is a live trace of a running rule.
+ */
 import type { StepReport } from './api/rule-services.js';
 import type { RuleOutcome } from './api/rule-state.js';
 
@@ -51,7 +55,10 @@ export interface DryRunDevice {
   readonly latest?: Readonly<Record<string, unknown>>;
 }
 
-/** One thing that happened in a rule, as a dry run and a tap show it. In a summary it is the first of `count` with the same step and outcome. */
+/**
+ * One thing that happened in a rule. In a summary, an entry stands for `count` entries with the same step and outcome,
+ * and shows the first of them.
+ */
 export type RuleActivity = { readonly atMs: number; readonly node?: string; readonly count?: number } & (
   | {
       readonly kind: 'event';

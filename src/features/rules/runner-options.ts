@@ -1,3 +1,4 @@
+/** The dependencies, options and statistics of `RuleRunner`, which runs rules on this node. */
 import type { Given, Resolved } from '../../config/field.js';
 import { count, duration, fields } from '../../config/kinds.js';
 import type { Clock } from '../../base/clock.js';
@@ -9,7 +10,10 @@ import type { RuleCounters } from './api.js';
 import type { RuleFailure } from './rule-monitor.js';
 import type { RuleHost } from './state/rule-host.js';
 
-/** The part of the sinks that rules use. */
+/**
+ * The methods with which a rule registers as a sink and sends to other sinks. A sink is a stream, rule or bridge that
+ * must have accepted a device's report before the report is acknowledged.
+ */
 export type RuleSinks = Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed' | 'hasBacklog'>;
 
 export interface RuleRunnerDeps {
@@ -26,7 +30,10 @@ export interface RuleRunnerDeps {
    * nothing extra for them.
    */
   readonly isPlain?: boolean;
-  /** True if the node has replication, so that the state of a rule is strict by default. */
+  /**
+   * True if the node has replication. The state of a rule is then strict by default: a key never has two owners, and is
+   * unavailable without a majority.
+   */
   readonly isStrict?: boolean;
 }
 

@@ -208,9 +208,9 @@ export class RunningRule {
   }
 
   /**
-   * Drains the queues in the order in which events pass them, each for up to `drainMs`, and hands the state over. A
-   * deleted rule instead drops its queues, clears its alarms and erases its state. See `RuleRunner.stop` for the
-   * reasons. Call it only once.
+   * Drains the queues in the order in which events pass them, each for up to `drainMs`, and hands the state over. If
+   * `reason` is `deleted`, it instead drops the queues, clears the alarms and erases the state. `removed` means that
+   * the rule continues on other nodes. Call it only once.
    */
   async stop(reason: string | undefined): Promise<void> {
     const { deps, options, tenancy, alarmEnds } = this.#parts;
@@ -398,7 +398,10 @@ export class RunningRule {
     return created;
   }
 
-  /** The rule's placement roles: its state, and the stored events of its stateless versions. */
+  /**
+   * The rule's replicated stores, each of which is a role in placement: its state, and the stored events of its
+   * stateless versions.
+   */
   #listRoles(): readonly KeyedRule[] {
     return [this.keyed, this.#stateless.storedRole].filter((role) => role !== undefined);
   }

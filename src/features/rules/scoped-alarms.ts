@@ -1,3 +1,8 @@
+/**
+ * Restricts the alarm operations to the caller's scope. An account can be limited to some devices or to a tenant, and
+ * must then neither see nor change other alarms. The nodes that own the alarms do not filter them, so the node that
+ * receives the request lists them all and selects.
+ */
 import { alarmToDevice } from '../../cluster/access/alarm-device.js';
 import { hasAlarm } from '../../cluster/access/scope.js';
 import { ClusterError } from '../../base/errors.js';
@@ -75,8 +80,9 @@ async function selectPage(
 }
 
 /**
- * Pins a request to the id of an alarm of the caller's devices. Rejects with `not-found` for any other alarm, or with
- * `unavailable` while keys are moving.
+ * Checks that a request to acknowledge or clear an alarm concerns one of the caller's devices, and returns it with that
+ * alarm's id, so that it cannot affect a later alarm of the key. Rejects with `not-found` for any other alarm, or with
+ * `unavailable` while the rule's keys are moving between nodes.
  */
 export async function toScopedRequest(
   request: AlarmRequest,

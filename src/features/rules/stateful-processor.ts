@@ -14,18 +14,18 @@ import { findDelay } from './steps/alarm-messages.js';
 import { LiveTotal } from './totals/live-total.js';
 
 /**
- * Connects the state of a rule, such as its alarms or windows, with the current version of the rule. `RunningRule`
- * explains the terms.
+ * The part of `RunningRule` that handles a rule with state, such as alarms or windows. It connects that state with the
+ * current version of the rule.
  *
- * `keyed` routes each event to the node that owns its key, and changes the state there. No action runs for the event
- * itself. A change can produce an output, such as a raised alarm, which is passed to `#runOutput` on the owner once its
- * write is confirmed.
+ * State is kept per key, which is the result of the rule's `each`, such as a device id. `keyed` routes each event to
+ * the node that owns its key, and changes the state there. No action runs for the event itself. A change can produce an
+ * output, such as a raised alarm, which is passed to `#runOutput` on the owner once its write is confirmed.
  *
  * Two feeds update the state besides the rule's events: `PresentState` reads what devices reported before the version
  * started, and `LiveTotal` generates the events of a rule with `total`.
  *
- * The state is stored under the name of a placement role, so one processor serves successive versions for as long as
- * that name is unchanged.
+ * Placement, which assigns keys to nodes, stores the state under a name, the rule's `role`. One processor serves
+ * successive versions for as long as that name is unchanged.
  */
 export class StatefulProcessor {
   readonly kind = 'stateful';
@@ -81,8 +81,8 @@ export class StatefulProcessor {
       openUptime: host.openUptime,
       readReports: host.readReports && ((topic) => this.#readReports(topic)),
       isOfKey: (event, key) => findKey(version().rule, event) === key,
-      // Timers are frozen during a backlog. Without the registry it is unknown whether there is one, and only a strict
-      // rule then assumes so.
+      // Timers are frozen while the rule has a backlog: reports that were stored for it while it was stuck. Without the
+      // registry it is unknown whether there is one, and only a strict rule then assumes so.
       hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
       findTimeMs: (id) => sink?.findTimeMs(id),
       holdsTaken: () => attributes()?.holdsTaken === true,
@@ -95,8 +95,8 @@ export class StatefulProcessor {
   }
 
   /**
-   * Runs the actions for an output. An alarm change also goes to the history and the receivers, unless it is a message
-   * that `every` has delayed, which was sent there earlier.
+   * Runs the actions for an output. An alarm change also goes to the history and the receivers (mail, webhook or chat),
+   * unless it is a message that `every` has delayed, which was sent there earlier.
    */
   #runOutput(message: RuleMessage): Promise<void> | undefined {
     const { rule, removed } = this.#parts.version();

@@ -15,9 +15,10 @@ import type { RuleCluster } from './state/rule-host.js';
 import { StoredEvents } from './state/stored-events.js';
 
 /**
- * Runs the actions for the events that have passed `where` in a stateless rule. `RunningRule` explains the terms.
+ * The part of `RunningRule` that runs the actions for the events that have passed `where` in a stateless rule.
  *
- * For a plain event it simply runs them. An acknowledged event may be acknowledged:
+ * A plain event comes from the bus and nobody waits for it, so its actions simply run. An acknowledged event has a
+ * sender, such as a device, that waits for the result and retries. The acknowledgement may be sent:
  *
  * - without replication: as soon as the actions have started.
  * - with replication, if all actions send synchronously (`to`, `stream`, `bridge`): when their targets have stored the
@@ -48,7 +49,7 @@ export class StatelessProcessor {
     this.#parts = parts;
   }
 
-  /** The placement role that holds the stored events. It exists once any version has needed it. */
+  /** The replicated store that holds the stored events. It exists once any version has needed it. */
   get storedRole(): KeyedRule | undefined {
     return this.#storedEvents?.keyed;
   }
@@ -63,7 +64,10 @@ export class StatelessProcessor {
     return this.#load.running >= this.#parts.options.concurrencyMax;
   }
 
-  /** True if this version stores an acknowledged event before it runs the actions. */
+  /**
+   * True if this version stores an acknowledged event before it runs the actions. A version without `role` is
+   * stateless.
+   */
   storesEvents({ role, mayWait }: CompiledRule): boolean {
     return this.#parts.replication.kind === 'replicated' && role === undefined && mayWait;
   }

@@ -1,3 +1,8 @@
+/**
+ * Paces the retries of the `stream` and `bridge` steps of rules. With replication, `OutputTracker` retries such a step
+ * until its target has stored the output, and waits here between attempts. In this file a step is one execution of such
+ * a step, for one message. All rules of a node share one queue per target.
+ */
 import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { CancelToken } from '../../base/cancel.js';
 import { after, type Clock, setSharedTimer } from '../../base/clock.js';

@@ -1,3 +1,8 @@
+/**
+ * Translates the requests and responses of the rule and alarm operations for tenants. A tenant calls its rule `hot`
+ * (its own name), while the cluster stores it as `tenant--acme.hot` (the cluster name). Requests get the prefix.
+ * Responses lose it, and omit whatever belongs to somebody else.
+ */
 import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
@@ -67,6 +72,7 @@ function findOwnRule<Row extends RuleRow>(row: Row, tenant: string): Row | undef
   };
 }
 
+/** Translates the paging cursor. It is dropped if it lies beyond the tenant's names, which ends the list. */
 function findOwnNext(next: string | undefined, tenant: string): { readonly next?: string } {
   const own = next === undefined ? undefined : findOwnName(tenant, next);
   return own === undefined ? {} : { next: own };

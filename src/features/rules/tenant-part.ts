@@ -16,8 +16,10 @@ import { repeatLimitMap } from './steps/repeat-limit.js';
 const sharedMs = 2000;
 
 /**
- * Finds the rule data of tenants for cleanup: rule state with its alarms, mutes, message queues, and the times of the
- * last notifications.
+ * The rules' contribution to the search for data that belongs to tenants, which is used to clean it up. The returned
+ * function reports each item to `search`: rule state with its alarms, message queues, mutes, and the times of the last
+ * notifications. State and queues are found by the names under which placement stores them, their roles, which contain
+ * the tenant.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {

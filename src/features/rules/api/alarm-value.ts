@@ -1,3 +1,8 @@
+/**
+ * Formats the cause of an alarm for people. An alarm has a `reason`, the sentence that was built when it was raised,
+ * such as `CO2 is 1,864 ppm, above 1,000`. `readings` are the values that this sentence names, and `value` comes from
+ * the event of the alarm's last change, so it can be newer.
+ */
 import { base64ToBytes } from '../../../base/base64.js';
 import { readField } from '../../../base/errors.js';
 import { toJson } from '../../../base/plain-json.js';

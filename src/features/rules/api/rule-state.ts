@@ -1,3 +1,8 @@
+/**
+ * The types with which rules expose their state: traces, the state of a key, alarms, notification receivers and mutes.
+ * A key is the result of a rule's `each`, such as a device id, and has its own windows, timers and alarm. An output is
+ * what a rule passes to its actions.
+ */
 import type { RuleMessage } from '../api.js';
 
 /** The outcome of an event. Each event that reaches a rule has exactly one. */

@@ -1,3 +1,8 @@
+/**
+ * The names of the device attributes that a rule's expressions can read, and functions that find the device of a topic.
+ * The attributes are the device's `labels`, `settings`, desired values (`wanted`) and last reported values (`latest`).
+ * A message carries them in `facts`.
+ */
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import { segmentToText, type TopicPattern } from '../../../base/topic.js';
 import { findCapturedName } from '../../devices/api/device-attributes.js';
@@ -21,8 +26,8 @@ const stateTopic = /^\/device-state\/([^/]+)\/([^/]+)$/;
 const plainStart = /^\/device\/(?!tenant--)([\w.:-]+\/[\w.:-]+)(?:\/|$)/;
 
 /**
- * Returns the cluster name of the device to which a topic belongs. For a tenant's rule it is always a device of that
- * tenant, whatever the topic says.
+ * Returns the device to which a topic belongs, as `product/id` with its tenant's prefix, if any. For a tenant's rule it
+ * is always a device of that tenant, whatever the topic says.
  */
 export function findTopicDevice(rule: string, topic: string): string | undefined {
   const plain = plainStart.exec(topic)?.[1];
