@@ -47,7 +47,7 @@ interface DeviceQueue {
 
 /** Maximum wait of an awaited item. A device resends its report after this time, so a longer wait is useless. */
 const awaitedMsMax = 20_000;
-/** Maximum wait of a plain event. It is longer, because such an event is never resent. */
+/** Maximum wait of an event for which no sender waits. It is longer, because such an event is never resent. */
 const plainMsMax = 600_000;
 const loadBackoff: Backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 /**
@@ -61,17 +61,17 @@ const fullRetryMs = 10;
 const deviceBytes = 2000;
 
 /**
- * Holds events or outputs until the attributes of their device have been read. It implements stages 1, 3 and 9 in the
- * comment of `RunningRule`.
+ * Holds the events or outputs of a rule until the attributes of their device have been read. `RuleAttributes` has three
+ * such queues: for new events, for accepted events that lack an attribute after a change of the rule, and for outputs.
  *
  * Expressions can use the attributes of a device, such as its labels, but they are synchronous. A device that is not
- * cached is therefore read from the directory first. Each device has its own queue, so that its events stay in order
- * and an unreadable device blocks no other. A device's queue is in one of these states:
+ * cached is therefore read from the device directory first. Each device has its own queue, so that its events stay in
+ * order and an unreadable device blocks no other. A device's queue is in one of these states:
  *
  * - Loading: its first item has no attributes. One read serves all its items. A failed read is retried with backoff,
  *   and only then do items expire.
- * - Ready: its first item can run. The ready queues run one item each, round-robin, in a later turn and while the rule
- *   is not full.
+ * - Ready: its first item can run. The ready queues run one item each, round-robin, in a later turn of the event loop
+ *   and while the rule is not full.
  * - Empty: it is deleted.
  *
  * The queued bytes count against the tenant's quota, or else against the limit that is shared with the node's

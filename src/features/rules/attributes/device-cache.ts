@@ -33,7 +33,7 @@ export interface DeviceCacheDeps extends AttributesSource {
   readonly account?: MemoryAccount | undefined;
 }
 
-/** One rule's reference to a shared cache. */
+/** One rule's reference to a shared cache. The rule closes it when it stops. */
 export interface AttributesLease {
   readonly cache: DeviceCache;
   /** Resolves when the cache is subscribed to all later changes. Never rejects. */
@@ -44,8 +44,11 @@ export interface AttributesLease {
 interface Entry {
   known: KnownDevice;
   bytes: number;
-  /** The connection state and node of the device, as of the last announced change. */
+  /**
+   * The connection state and node of the device as of the last announced change, joined into one string for comparison.
+   */
   place: string;
+  /** The version in the last `/device-state` event, or 0 if there has been none since the read. */
   version: number;
   /**
    * Version of the desired values. It is compared separately, because they can change in the same write as the

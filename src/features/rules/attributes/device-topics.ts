@@ -1,3 +1,8 @@
+/**
+ * Relates the devices in the directory to the topics of a rule, so that a rule can read the stored state of the devices
+ * that its patterns select. The names can differ: a tenant's rule sees products without the tenant's prefix, and the
+ * topics of a device behind an edge (a remote node or cluster) begin with the prefix of that edge.
+ */
 import { findTenant, toOwnName } from '../../../base/tenant-names.js';
 import { segmentToText, type TopicPattern } from '../../../base/topic.js';
 import type { HostNode } from '../../../host/host-node.js';
@@ -14,7 +19,10 @@ export interface VisibleDevice {
   readonly id: string;
 }
 
-/** The inverse of `findTopicDevice`. Returns `undefined` for a device that the rules of this tenant cannot see. */
+/**
+ * Returns the names under which a device appears in the rules of a tenant, or of the operator if `tenant` is undefined.
+ * Returns `undefined` for a device that these rules cannot see.
+ */
 export function findVisibleDevice(
   { parts }: Pick<HostNode, 'parts'>,
   tenant: string | undefined,

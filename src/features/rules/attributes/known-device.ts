@@ -34,7 +34,10 @@ export interface KnownDevice {
   readonly settings: Fields;
   /** The desired values, or `undefined` if the directory does not know them yet. */
   readonly wanted: Fields | undefined;
-  /** The latest values. They are loaded only if a rule reads them. */
+  /**
+   * The latest value of each property, as tuples that begin with the property's name, the time and the value. They are
+   * loaded only if a rule reads them.
+   */
   readonly values: readonly LastValue[] | undefined;
 }
 

@@ -13,7 +13,11 @@ export interface AttributesPlan {
 
 const noAttributes: AttributesPlan = { names: [], reports: [] };
 
-/** Collects the device attributes that the expressions of one rule use. */
+/**
+ * Finds out, while a rule is compiled, which device attributes (`labels`, `settings`, `wanted`, `latest`) it needs, so
+ * that the running rule loads only those. The expression compiler offers the names in `types` as variables, and records
+ * each one that an expression reads in `used`, with its position.
+ */
 export class AttributesReader implements OfferedAttributes {
   readonly types = attributeTypes;
   readonly used: Map<string, SourcePosition> = new Map();

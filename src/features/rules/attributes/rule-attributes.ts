@@ -32,26 +32,28 @@ export interface RuleAttributesDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock'
 
 /** Delay before a stored event that its queue has dropped is queued again. */
 const retryMs = 1000;
-// The steps that a tenant is charged for joining the latest values of a device to an event.
+// A tenant is charged one evaluation step for this many bytes of latest values that are added to an event, up to
+// `latestStepsMax`.
 const latestBytesPerStep = 8;
 const latestStepsMax = 50_000;
 
 type Next<Message> = (message: Message) => void | Promise<void>;
 
 /**
- * Adds the attributes of their device (`facts`) to the events of one rule, on the node that receives them. The
- * attributes then travel with the event, so neither the owner of its key nor a later owner needs the directory.
- * Attributes are added later only to events and outputs that an earlier version of the rule has accepted.
+ * Adds the attributes of a device, such as its labels and settings, to the events of one rule, so that expressions can
+ * read them. They are put into the event's `facts` on the node that receives it. The attributes then travel with the
+ * event, so the node that holds the rule's state for it never needs the device directory. Attributes are added later
+ * only to events and outputs that an earlier version of the rule has accepted.
  *
  * `RunningRule` creates one instance for all its versions, and calls `use` for each. A message passes synchronously if
- * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in a `AttributesQueue`, which preserves the
- * order per device. Attributes that a message already has are never overwritten. If the rule reads `latest`, this class
- * also subscribes to the reports of its devices to keep the cached values current.
+ * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in an `AttributesQueue`, which
+ * preserves the order per device. Attributes that a message already has are never overwritten. If the rule reads
+ * `latest`, this class also subscribes to the reports of its devices to keep the cached values current.
  */
 export class RuleAttributes {
   readonly #deps: RuleAttributesDeps;
-  // The queues of stages 1, 3 and 9 in the comment of `RunningRule`. With a single queue, an event in a later stage
-  // would wait behind newer events.
+  // Separate queues for new events, for events that the rule has already accepted, and for outputs. With a single
+  // queue, a message in a later stage would wait behind newer events.
   readonly #newEvents: AttributesQueue;
   readonly #takenEvents: AttributesQueue;
   readonly #outputs: AttributesQueue;
@@ -104,7 +106,10 @@ export class RuleAttributes {
     return this.#deps.lease.cache.changes.add(listener);
   }
 
-  /** Passes a new event to `take`, immediately or once its device has been read. */
+  /**
+   * Passes a new event to `take`, immediately or once its device has been read. An event has an `id` if its sender
+   * waits for the result. `id` and `isOwn` are passed on unchanged.
+   */
   admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { topic, value, headers, source, captures, facts: undefined };
@@ -121,9 +126,9 @@ export class RuleAttributes {
   }
 
   /**
-   * Returns a forwarded event with its attributes, which a node with an earlier version has not added. Returns
-   * `undefined` if they must be read first. An event with an id is then retried by its sender, and any other is passed
-   * to `keyed` later.
+   * Called on the owner of a key for an event from another node. Returns the event with its attributes, which are
+   * missing if that node runs an earlier version. Returns `undefined` if they must be read first. An event with an id
+   * is then retried by its sender, and any other is passed to `keyed` later.
    */
   completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
     const { event, id } = taken;

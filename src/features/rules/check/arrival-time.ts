@@ -1,11 +1,15 @@
+/**
+ * Warns about a common mistake in rules. Without the field `time`, a rule dates each event by its arrival. If devices
+ * send their own timestamps, late readings then produce other windows and alarms than the history shows.
+ */
 import type { ParsedNode } from 'yaml';
 import { parseYaml } from '../../../config/yaml.js';
 import { segmentToText } from '../../../base/topic.js';
 import { findChild, itemsOf, textOf } from '../fields/yaml-nodes.js';
 
 /**
- * If a rule's results depend on time and it uses the arrival time of events, returns the products whose messages it
- * reads. `*` stands for all products.
+ * Takes the YAML of a rule. If its results depend on time and it uses the arrival time of events, returns the products
+ * whose messages it reads. `*` stands for all products.
  */
 export function listArrivalProducts(text: string): readonly string[] {
   const rule = [...parseYaml(text)][0]?.tree.contents;

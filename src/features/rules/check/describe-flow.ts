@@ -7,7 +7,11 @@ import { flowFields } from '../flow/flow-reader.js';
 import type { FlowBox, RuleFlow } from '../rule-view.js';
 import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.js';
 
-/** Builds the diagram of a valid rule. */
+/**
+ * Builds the diagram that the console draws for a rule, from the YAML of a valid rule. Each field becomes a box: first
+ * the stages that an event passes in order, such as `where` and `window`, and then the actions. `steps` has the
+ * available filters and actions by name. It yields regularly, because a rule can have thousands of steps.
+ */
 export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> {
   const isFull = countSteps(stepsPerSlice);
   const [document] = parseYaml(text);

@@ -10,7 +10,10 @@ import type { ExpressionCompiler } from '../../../expression/expression-compiler
  */
 export type ExplainCondition = (message: RuleMessage) => string | undefined;
 
-/** The parts of the condition are compiled lazily, on the first call. */
+/**
+ * Creates the function that shows the author of a rule why `where` has filtered an event. The parts of the condition
+ * are compiled lazily, on the first call.
+ */
 export function explainCondition(field: ParsedNode | undefined, expressions: ExpressionCompiler): ExplainCondition {
   const text = isScalar(field) ? String(field.value) : 'true';
   let explain: ExplainCondition | undefined;

@@ -20,9 +20,10 @@ const comparisons: Readonly<Record<string, (order: number) => boolean>> = {
 };
 
 /**
- * A brute-force satisfiability check. Returns false only if it is certain that no event meets all constraints. It tries
- * the values at and between the constants that each field is compared with, and treats every other subexpression as an
- * independent boolean.
+ * A brute-force satisfiability check for the conditions of a rule, with which the rule compiler finds alarms that can
+ * never clear. Returns false only if it is certain that no event meets all constraints. It tries the values at and
+ * between the constants that each field is compared with, and treats every other subexpression as an independent
+ * boolean.
  */
 export function isSatisfiable(constraints: readonly Constraint[]): boolean {
   const constants = new Map<string, Set<unknown>>();
@@ -67,8 +68,9 @@ function toTest(node: ASTNode, constants: Map<string, Set<unknown>>): Test {
 }
 
 /**
- * Normalizes a condition to a comparison with a constant. For two fields, their difference is compared with 0. Any
- * other condition is compared with true.
+ * Normalizes a condition to a comparison of a subject, which is the source text of a subexpression, with a constant.
+ * `sign` is -1 if the two sides were swapped. For two fields, their difference is compared with 0. Any other condition
+ * is compared with true.
  */
 function toComparison(node: ASTNode): [subject: string, constant: unknown, sign: number, operator: string] {
   const { op, args } = node;

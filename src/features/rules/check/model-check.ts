@@ -28,7 +28,11 @@ export function* findModelMismatch(text: string, findModel: FindModel): Sliced<s
   return mismatch;
 }
 
-/** Compares the names of properties, events and commands in a rule with the models of the products that it names. */
+/**
+ * Finds misspelled names in a rule. A product is a kind of device, and its model declares the properties, events and
+ * commands of these devices. This class reports each such name in the rule's YAML that the model lacks, with a
+ * suggestion. Products without a known model are not checked.
+ */
 export class ModelCheck {
   readonly #findModel: FindModel;
   readonly #document: YamlDocument;

@@ -1,3 +1,9 @@
+/**
+ * Keeps rules consistent with the models of products. A product is a kind of device, and its model declares the
+ * properties, events and commands that a rule may name. If a new version of a product drops one of them, a stored rule
+ * can silently stop working. `followProducts` finds such rules when the product is applied, and `watchCompatibility`
+ * reports the mismatch for a rule that is running.
+ */
 import { withYaml } from '../../../config/yaml.js';
 import { findTenant, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 import { createSerializer } from '../../../base/time/serializer.js';
@@ -22,7 +28,11 @@ const checksOf = perNode('checks of rules against products', ({ parts }) => ({
   pause: createSharedYield(parts.clock),
 }));
 
-/** Finds the stored rules that a new version of a product breaks. */
+/**
+ * Returns the hooks with which stored rules are checked when a product is applied. `open` returns a function that
+ * describes why a rule does not match the new model. `review` warns of rules that use the arrival time although the
+ * product's readings have their own timestamps.
+ */
 export function followProducts(node: HostNode): NonNullable<ResourceKind['follows']> {
   const { clock } = node.parts;
   return {

@@ -1,8 +1,9 @@
 import { matchesPattern, topicToSegments } from '../../../base/topic.js';
 
 /**
- * Suggests why a rule has done nothing so far. `topics` is a sample of published topics, and `missingField` the last
- * field that was missing from an event.
+ * Returns a hint for the author of a rule that seems to do nothing, such as a likely mistake in a topic. `from` has the
+ * rule's patterns and `counters` its statistics, in which `in` counts all events and `unknown` those that lacked a
+ * field. `topics` is a sample of published topics, and `missingField` the last field that was missing from an event.
  */
 export function findHint(
   from: readonly string[],
@@ -57,6 +58,10 @@ function explainSilence(from: readonly string[], topics: readonly string[]): str
 
 type Strings = readonly string[];
 
+/**
+ * Common reasons why a pattern just misses a topic: the explanation, and a test that takes the patterns and the
+ * segments of the topic.
+ */
 const nearMisses: readonly (readonly [string, (patterns: Strings, topic: Strings) => boolean])[] = [
   [
     'which differs in letter case or in the form of an accent',

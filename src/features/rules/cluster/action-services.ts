@@ -37,6 +37,10 @@ function getSecretsDirectory(): string {
   return given === '' ? '/run/secrets/rules' : given;
 }
 
+/**
+ * Carries out the actions of rules on a real node: service calls, device commands, writes to streams, bridges and
+ * shared maps, HTTP requests and mail. A dry run replaces it with an implementation that only records the calls.
+ */
 class ActionServices implements RuleServices {
   onStep: RuleServices['onStep'];
   readonly #node: FeatureHost;

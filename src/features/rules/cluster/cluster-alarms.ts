@@ -1,3 +1,8 @@
+/**
+ * Lists, acknowledges and clears the alarms of the whole cluster from any node. A rule has at most one alarm per key,
+ * such as a device id. Its keys are hashed into slots, and each slot is owned by one node, so a list queries all nodes
+ * and merges their responses. A slot that is moving between nodes can be missing from the responses, or appear twice.
+ */
 import { ClusterError, readField } from '../../../base/errors.js';
 import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 import { sleep } from '../../../base/time/waiting.js';
