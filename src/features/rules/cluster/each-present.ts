@@ -1,3 +1,8 @@
+/**
+ * Reads what the cluster already knows about the topics of a rule, and presents it as events. A rule that has just
+ * started evaluates its alarm on them, so a boiler that is already too hot raises an alarm without a new report. The
+ * `read` of each topic returns its merged value (`whole`), and the events that it consists of, newest first (`parts`).
+ */
 import { busRootOf, findTenant, mqttRootOf, toClusterName, toOwnName } from '../../../base/tenant-names.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import {
@@ -145,7 +150,11 @@ function toTopics(
   return topics;
 }
 
-/** Reconstructs reports from the latest values. Values with the same time and order came from one report. */
+/**
+ * Reconstructs reports from the latest values. Values with the same time and order came from one report. The order is
+ * the position of a report among those of its device: `[connection, arrival, arrivedMs, ownMs]`. A value without one is
+ * ordered by its time.
+ */
 function toReports(
   name: string,
   { properties, timesMs, orders, replaced = [] }: OrderedValues,

@@ -10,8 +10,9 @@ import { readTable } from './rule-tables.js';
 let codec: Codec | undefined;
 
 /**
- * Creates a rule host without a cluster. Table paths are relative to the rule file, and tables are reloaded when they
- * change. Shared maps are empty.
+ * Creates a `RuleHost`, through which rules get a codec, CSV tables and shared maps, without a cluster.
+ * `scalebus rule try` uses it as it is, and a node adds its own services. Table paths are relative to the rule file,
+ * and tables are reloaded when they change. Shared maps are empty.
  */
 export function createLocalHost(parts: Pick<HostParts, 'clock' | 'logger'>): RuleHost {
   return {

@@ -16,7 +16,9 @@ import type { TenantQuota } from '../quota/tenant-quota.js';
 export const nodeAttributesOf = perNode('facts of devices', (node) => new NodeAttributes(node));
 
 /**
- * Holds one `DeviceCache` for the operator's rules and one per tenant, so that none can evict the devices of another.
+ * Connects the caches of device attributes (labels, settings, desired and latest values) with the device directory, and
+ * passes its change events to them. There is one `DeviceCache` for the operator's rules and one per tenant, so that
+ * none can evict the devices of another. Each rule opens a lease, and a cache is closed with its last lease.
  */
 class NodeAttributes {
   readonly #node: HostNode;

@@ -1,3 +1,8 @@
+/**
+ * Connects rules to a running node. `RuleRunner` knows only interfaces, so that it also works in a dry run.
+ * `startRunner` gives it the node's real bus, actions and `RuleHost` (devices, tables, maps and replicated state), and
+ * registers its metrics and its rules with the service `scalebus.rules`.
+ */
 import { beginOutsideCalls, outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import type { RuleExtensions } from '../api.js';
 import type { CompiledRule } from '../rule-reader.js';
@@ -33,7 +38,10 @@ import { uptimeOf } from '../../devices/api/uptime.js';
 /** Rules that run on a node, with their metrics. */
 export interface StartedRunner {
   readonly runner: RuleRunner;
-  /** Stops the rules. See `RuleRunner.stop` for the reasons. */
+  /**
+   * Stops the rules. With the reason `deleted` their state is erased, `removed` means that they continue on other
+   * nodes, and `ended` that the program has stopped them.
+   */
   stop(reason?: string): Promise<void>;
 }
 

@@ -13,7 +13,10 @@ const responseMsMax = 500;
 const equalMs = 20;
 const clocksMax = 4096;
 
-/** The service tag of a node that can read the held events in the state of a key. Earlier releases do not set it. */
+/**
+ * The service tag of a node that understands held events in the stored state of a key. These are events that a rule
+ * with `time` holds back in order to sort them. Earlier releases do not set the tag.
+ */
 export const holdsTag = 'holds-events';
 
 /** Returns the id of a node's clock, as stored in the records of rules. */
@@ -22,8 +25,9 @@ export function nameToClockId(name: string): number {
 }
 
 /**
- * Tracks the clock offsets of the other nodes that run rules, and remembers them after a node dies. A timer that this
- * node takes over can then keep its remaining time.
+ * Tracks the clock offsets of the other nodes that run rules, and remembers them after a node dies. The stored state of
+ * a rule has deadlines on the wall clock of the node that wrote it. With the offset, a timer that this node takes over
+ * keeps its remaining time.
  */
 export class PeerClocks {
   /** The nodes that run an earlier release, which has no `holdsTag`. */

@@ -13,7 +13,7 @@ import type { RuleQueries } from '../state/rule-host.js';
 const changesContract = defineService('scalebus.rule-changes', {
   version: '1.0.0',
   methods: {
-    /** Returns which of these events would not change the state. */
+    /** Returns for each encoded event its outcome if it would not change the state, and otherwise `null`. */
     judge: call<{ readonly role: string; readonly events: Uint8Array }, ChangeQueryResult>(),
   },
 });
@@ -24,7 +24,14 @@ const changesContract = defineService('scalebus.rule-changes', {
  */
 const responseTimeoutMs = 1000;
 
-/** Transports the queries of `ChangeQueries` to the owner of a key, which may be this node or another. */
+/**
+ * The RPC transport of `ChangeQueries`, which avoids replicated writes for the events that do not change a rule's
+ * state, such as a normal reading for an inactive alarm. Before an event is forwarded, the node that owns its key is
+ * queried. That may be this node.
+ *
+ * `role` is the name under which the state of one rule is stored. An empty result is always safe, because all events
+ * are then forwarded.
+ */
 export class PeerQueries implements RuleQueries {
   readonly #node: HostNode;
   readonly #placement: Placement;

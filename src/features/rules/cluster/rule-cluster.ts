@@ -16,12 +16,19 @@ import { peersContract } from './peers-contract.js';
 import { placementOf } from '../../../state/placement/feature.js';
 import { retainedRecordsOf } from '../../../state/placement/api/retained-records.js';
 
-/** Number of placement slots per rule. It is small, because each rule is a role and a node can have hundreds. */
+/**
+ * Number of slots per rule. A slot is a subset of the rule's keys that has one owner and moves between nodes as a
+ * whole. The number is small, because each rule has its own slots and a node can have hundreds of rules.
+ */
 const slots = 64;
 /** How long an alarm list waits for keys that are being loaded. It is below the caller's timeout of two seconds. */
 const readingMs = 1500;
 
-/** Lets a node store the state of rules, and serve requests for their alarms. */
+/**
+ * Sets up what the stateful rules of a node share, once per node: placement, which assigns their keys to nodes and
+ * replicates their state, the mutes of alarms, the clock offsets of the peers, and the services that list, acknowledge
+ * and clear alarms.
+ */
 export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleRunner>): Promise<RuleCluster> {
   const { parts, rpc } = node;
   const placement = await placementOf(node);
@@ -80,7 +87,10 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   };
 }
 
-/** Lists the alarms that this node owns. It returns one more than `limit`, which shows whether another page follows. */
+/**
+ * Lists the alarms that this node owns. It returns one more than `limit`, which shows whether another page follows. The
+ * cursor `after` is a rule name and a key, separated by a space. With `mayCut`, the list also ends at a size limit.
+ */
 function listOwn(
   rules: ReadonlyMap<string, KeyedRule>,
   { rule, after = '', limit }: ReturnType<typeof readQuery>,

@@ -1,3 +1,7 @@
+/**
+ * The requests and responses of the service `scalebus.rules`, with which the console and the command line list,
+ * inspect, check and try rules.
+ */
 import type { RuleFault } from '../rule-file-error.js';
 import type { RuleActivity, RuleFlow, DryRunDevice, DryRunEvent } from '../rule-view.js';
 import type { RuleKeyInfo } from '../api/rule-state.js';

@@ -1,3 +1,10 @@
+/**
+ * Implements `scalebus.rules`, the service behind `scalebus rule` and the console's pages for rules. It lists,
+ * describes and pauses rules, streams their activity (a tap), validates YAML and does dry runs.
+ *
+ * A rule runs on several nodes, so the node that receives `list`, `info`, `pause` or `tap` calls all nodes with
+ * `here: true`, and combines their responses. With `here`, a node responds only for itself.
+ */
 import { Observable } from 'rxjs/internal/Observable';
 import { withOverflow } from '../../../cluster/rpc/sources.js';
 import { findYamlLimits } from '../../../config/yaml-limits.js';

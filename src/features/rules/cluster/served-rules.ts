@@ -32,8 +32,13 @@ interface Served {
   readonly ended: Listeners<undefined>;
 }
 
-/** The rules of one node, as the service `scalebus.rules` exposes them. */
+/**
+ * The rules that run on this node, by name. The service `scalebus.rules` uses it for this node's part of a response:
+ * counters, details, pausing, and taps, which are live traces of a rule. Each `RuleRunner` is registered here before it
+ * starts.
+ */
 export class ServedRules {
+  /** The custom steps, functions and product models with which checks and dry runs compile rules. */
   language: RuleLanguage;
   /** For the runner of a resource, a function that returns why its rule cannot work. */
   readonly errorSources: WeakMap<RuleRunner, () => string | undefined> = new WeakMap();

@@ -3,7 +3,11 @@ import { WindowLimit } from '../../../base/time/rate-limit.js';
 import type { RuleActivity } from '../rule-view.js';
 import type { OfferActivity } from './watch-rule.js';
 
-/** Decides which entries a tap sends. */
+/**
+ * Limits the rate of a tap, which is the live trace of a rule in `scalebus rule tap` and the console. A busy rule
+ * produces far more entries than a viewer can take. Each entry is passed to `offer`, and only some are created and
+ * sent.
+ */
 export interface TapLimit {
   readonly offer: OfferActivity;
   readonly stop: () => void;

@@ -24,8 +24,10 @@ const idsEvictedMessage =
 const watchesOf = perNode('memory of the rules of tenants', () => new Map<string, Watch>());
 
 /**
- * Applies the memory limit of a tenant's rules, and reports their memory use and stuck steps. The watch is
- * reference-counted: it ends when every caller has called the returned function.
+ * Connects the quota of a tenant's rules on this node with the tenant's settings and with monitoring. It applies the
+ * memory limit (`ruleMax`) and the suspension of the tenant, exports the memory use as metrics, and warns of overflows
+ * and of steps that are stuck. Calls are reference-counted: this ends when every caller has called the returned
+ * function.
  */
 export function limitTenantMemory(node: HostNode, tenant: string): () => void {
   const watches = watchesOf(node);

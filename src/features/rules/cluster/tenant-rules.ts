@@ -1,3 +1,9 @@
+/**
+ * The sandbox of a tenant's rules. A tenant is a customer who shares the cluster and must see nothing of others. Its
+ * rules run the same code as the operator's, with wrapped dependencies: topics and names get the tenant's prefix
+ * (`boiler` becomes the cluster name `tenant--acme.boiler`), requests reach only allowed servers, and services,
+ * bridges, shared maps and the node's secrets are refused.
+ */
 import type { Access } from '../../../cluster/access/api.js';
 import {
   findOwnTopic,
@@ -39,8 +45,8 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
 }
 
 /**
- * Translates topics and names for a tenant. The name of a rule is already a cluster name, but the stream name of a step
- * is not.
+ * Translates topics and names for the sinks: the streams, rules and bridges for which the acknowledgement of a report
+ * waits. The name of a rule is already a cluster name, but the stream name of a step is not.
  */
 function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
   return {
@@ -48,8 +54,8 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
       sinks.claim({
         ...sink,
         patterns: toClusterPatterns(tenant, patterns),
-        // Tenants have no disk quota, so they get no backlog. Their events are queued within `ruleMax`, and then apply
-        // backpressure to their own devices.
+        // Tenants have no disk quota, so the reports for a stuck rule are not stored in a backlog stream. They are
+        // queued within `ruleMax`, and then apply backpressure to the tenant's own devices.
         takesBacklog: undefined,
         take: (event) => {
           const topic = findOwnTopic(tenant, event.topic);

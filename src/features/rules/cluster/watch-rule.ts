@@ -18,7 +18,10 @@ export interface RuleSources {
  */
 export type OfferActivity = (create: () => RuleActivity, step: string, outcome: string) => void;
 
-/** Reports the events and steps of one rule. */
+/**
+ * Merges the outcomes of a rule's events and those of its steps into one sequence of activity entries, for a tap (the
+ * live trace of a rule) or a dry run. An event that `where` has filtered gets an explanation.
+ */
 export function watchRule({ runner, clock, services }: RuleSources, rule: string, offer: OfferActivity): Unlisten {
   let hasStepFailed = false;
   const explain = ({ outcome, message, error }: RuleTrace): { why?: string } => {

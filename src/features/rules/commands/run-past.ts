@@ -29,8 +29,11 @@ export interface PastInput {
 const commandDeadlineMs = 600_000;
 
 /**
- * Has a node run a rule file over the history. Exits with code 1 if an event or an action failed, and throws if the run
- * did not reach its end.
+ * Implements `rule try --from` and `rule fill`: a node replays the stored readings of devices through a rule file, and
+ * this prints the result. `wire` is the service method to call. The first only compares the alarms of the file
+ * (`edited`) with those of the running rule (`stored`), and the second stores the readings that the rule derives.
+ *
+ * Exits with code 1 if an event or an action failed, and throws if the run did not reach its end.
  */
 export async function runPast(
   work: GuestCommandRuntime,

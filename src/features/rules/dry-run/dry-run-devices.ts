@@ -1,3 +1,8 @@
+/**
+ * Simulates the device directory for a dry run, in which rules run on given events and send nothing. The user describes
+ * each device with the attributes that expressions can read: `labels`, `settings`, desired values (`wanted`) and last
+ * reported values (`latest`).
+ */
 import { createSubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';

@@ -1,3 +1,8 @@
+/**
+ * Collects and compares the alarms of a run over the history, which replays stored readings through a rule. It shows an
+ * author what a change would do: the `edited` version is the one being tried, and the `stored` one is running in the
+ * cluster.
+ */
 import { alarmToDevice } from '../../../cluster/access/alarm-device.js';
 import { toLiveBytes } from '../../../base/heap-bytes.js';
 import { findTenant, toOwnName } from '../../../base/tenant-names.js';

@@ -8,7 +8,11 @@ import type { PastRun, PastVersion } from './past-results.js';
 const periodsMax = 200;
 const seriesMax = 4;
 
-/** Aggregates the readings and alarms of a run over the history into the periods of a chart. */
+/**
+ * Computes the chart for a replay of stored readings through a rule. The time range is divided into at most 200
+ * periods. Each has the minimum and maximum of the first four properties that the rule names, or `null` without a
+ * reading, and the number of alarms.
+ */
 export class PastChart {
   readonly timesMs: readonly number[];
   readonly periodMs: number;

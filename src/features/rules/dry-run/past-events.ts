@@ -92,8 +92,9 @@ export function toHistoryOptions({ rpc, name }: HostNode, cancel: CancelToken): 
 }
 
 /**
- * Reads stored events in time order. The history is sorted by device, so this class loads one time range at a time and
- * merges the events of its devices.
+ * Reads the stored reports and events of devices from the history in time order, so that `PastRunner` can replay them
+ * through a rule. The history is sorted by device, so this class loads one time range at a time, and merges the sorted
+ * sequences (`Run`) of its devices.
  */
 export class PastEvents {
   readonly #node: HostNode;

@@ -22,7 +22,10 @@ export interface PastReadingsDeps extends Pick<PastRequest, 'scope' | 'tenant'> 
 /** Maximum points per write. The history validates this many in a few milliseconds. */
 const batchMax = 2000;
 
-/** Collects the readings that a rule publishes during a run over the history, and counts or stores them. */
+/**
+ * Collects the readings that a rule derives, such as hourly averages, while stored events are replayed through it.
+ * `rule fill` writes them to the history as points, and a dry run only counts them.
+ */
 export class PastReadings {
   /** Number of points written, or of points that would have been written if `stores` is false. */
   count = 0;

@@ -1,3 +1,8 @@
+/**
+ * The request and the result of a run over the history, which replays the stored readings of devices through a rule.
+ * The edited rule is the one in the request, and the stored rule is the version of the same name that runs in the
+ * cluster. `rule try --from` compares their alarms, and `rule fill` stores the readings that the edited rule derives.
+ */
 import type { AlarmSeverity } from '../api/rule-state.js';
 import type { RuleFault } from '../rule-file-error.js';
 
@@ -41,7 +46,7 @@ export interface PastAlarm extends AlarmSpan {
   readonly key: string;
   /** The device as `product/id`, if the alarm belongs to one. */
   readonly device?: string;
-  /** See `Alarm.reason`. */
+  /** Why the alarm was raised, such as `CO2 is 1,864 ppm, above 1,000 for 15 min`. */
   readonly reason?: string;
   /** Value of the alarm when it was raised, or `null` if the value is too large. */
   readonly value: unknown;

@@ -38,6 +38,7 @@ export interface PastRuleDeps {
   readonly onTaken?: (message: RuleMessage) => void;
 }
 
+/** The state of one key of the rule. A key is a result of the rule's `each`, such as a device id. */
 interface PastKey {
   readonly state: KeyState;
   /** Time of the key's earliest entry in the timer queue, or `Infinity`. */
@@ -90,7 +91,10 @@ export class PastRule {
   readonly #wakes = new TimerQueue<PastKey>();
   /** Latest values by device. Undefined unless the rule reads `latest`. */
   readonly #latest: Map<string, { readonly values: readonly LastValue[]; readonly bytes: number }> | undefined;
-  /** Time of the next total. It is `Infinity` until the first report arrives. */
+  /**
+   * Time at which a rule with `total` next aggregates the latest values of its devices. It is `Infinity` until the
+   * first report arrives.
+   */
   #tickMs = Infinity;
   /** Estimated heap size of the keys, the latest values and the table of totals. */
   #bytes = 0;

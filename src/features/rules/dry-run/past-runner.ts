@@ -44,8 +44,10 @@ const sliceMs = 10;
 const notesMax = 20;
 
 /**
- * Replays a range of the history through the edited version of a rule and, if given, the stored version, and compares
- * their alarms. It serves both the dry run and `fill`.
+ * Replays a range of the history (the stored readings and events of devices) through the edited version of a rule,
+ * which the user wants to try. If the version that runs in the cluster is given as `stored`, it is replayed too, and
+ * their alarms are compared. The class serves both `rule try --from` and `rule fill`, which stores the readings that
+ * the rule derives.
  *
  * Events and timers are processed in time order on a simulated clock and a private bus. The run yields to the event
  * loop every `sliceMs`. If it exceeds its deadline or its memory limit, it is cut short and returns the results so far
@@ -157,6 +159,10 @@ export class PastRunner {
     clock.jumpTo(endMs);
   }
 
+  /**
+   * Fires the timers and totals up to `untilMs`. Events may still follow at `openMs`, so a total at that time is not
+   * due yet.
+   */
   *#fireUntil(untilMs: number, openMs = untilMs): Sliced<void> {
     for (let nextMs = this.#findNextMs(openMs); nextMs <= untilMs; nextMs = this.#findNextMs(openMs)) {
       this.#setup.clock.jumpTo(nextMs);

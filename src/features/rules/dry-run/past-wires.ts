@@ -1,3 +1,7 @@
+/**
+ * The two methods of the rules service that replay the stored readings of devices through a rule. A wire is the typed
+ * description of one service method, which callers and the operation share.
+ */
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -26,6 +30,7 @@ export function toTimeout({ deadlineMs = defaultDeadlineMs }: Pick<PastRequest, 
   return { timeoutMs: deadlineMs + responseGraceMs };
 }
 
+/** Returns the nodes that have these methods. Throws `incompatible` if there is none, as with earlier releases. */
 async function findAble(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,

@@ -38,14 +38,18 @@ export interface DryRunSetup extends Pick<DryRunRequest, 'waitMs' | 'answers'> {
 
 /**
  * The outcome of a dry run. `hasPlans` is true if timers are pending, so that more could happen in a longer run.
- * `lacking` lists the rules with `RuleStats.lacksFields`.
+ * `lacking` names the rules for which every event was missing a field that they need.
  */
 export type DryRunOutcome = Pick<TrialResult, 'faults' | 'rules'> & {
   readonly hasPlans: boolean;
   readonly lacking: readonly string[];
 };
 
-/** Runs rules on a private bus and a simulated clock. Their actions are recorded and have no outside effect. */
+/**
+ * Runs rules on the given events, so that an author can test them with `scalebus rule try` or in the console. It uses
+ * the real `RuleRunner` on a private bus and a simulated clock. Actions are reported to `onActivity`, and have no
+ * outside effect.
+ */
 export function runDryRun(setup: DryRunSetup): Promise<DryRunOutcome> {
   return new RuleDryRun(setup).run();
 }

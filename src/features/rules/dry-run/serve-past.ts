@@ -38,11 +38,13 @@ import { listTimedProducts } from '../check/product-compatibility.js';
 export interface PastService {
   readonly node: HostNode;
   readonly served: ServedRules;
+  /** Parses the YAML within the node's limits, and passes it to `compile`. */
   readonly withSources: (
     text: string,
     compile: (sources: readonly RuleSource[]) => Promise<CompileResult>,
   ) => Promise<CompileResult>;
   readonly cancel: CancelToken;
+  /** True for `fill`, and false for `tryHistory`. */
   readonly fills: boolean;
   /** Fetches the info of a running rule. Rejects with `not-found`. */
   readonly readInfo: (name: string) => Promise<RuleInfo>;
@@ -55,7 +57,11 @@ const runBytesMax = 96 * 2 ** 20;
 /** The tenant of each active run, by node. `undefined` stands for the operator. */
 const running = new WeakMap<HostNode, (string | undefined)[]>();
 
-/** Handles `tryHistory` and `fill`. Rejects with `overloaded` while the node has too many runs. */
+/**
+ * Handles `tryHistory` and `fill`, which replay the stored readings of devices through the rule in the request, called
+ * the edited rule. `tryHistory` compares its alarms with those of the running version, the stored rule. `fill` writes
+ * the readings that it derives to the history. Rejects with `overloaded` while the node has too many runs.
+ */
 export async function servePast(service: PastService, given: PastRequest): Promise<PastResult> {
   const { node } = service;
   const request = read(requestFields, given, { of: 'a run over the history' });

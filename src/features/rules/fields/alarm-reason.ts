@@ -1,3 +1,8 @@
+/**
+ * Generates the reason of an alarm from its `raise` condition and the values that the condition has read. For example,
+ * `value.properties.co2 > 1000` with `for: 15m` gives `CO2 is 1,864 ppm, above 1,000 for 15 min`. Each value that the
+ * sentence names is a reading. Titles and units come from the model of the device's product.
+ */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import type { ParsedNode } from 'yaml';
 import { durationToText } from '../../../config/units.js';

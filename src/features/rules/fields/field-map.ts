@@ -8,7 +8,11 @@ interface ReadableField extends RuleField {
   read(declared: Field): unknown;
 }
 
-/** The fields of one map in a rule file, with their declarations. */
+/**
+ * Reads the fields of one YAML map in a rule file, such as `alarm` or `http`. The shape declares the type and default
+ * of each field. `find` returns a field that the file has. `missing` returns a placeholder for an absent one, which
+ * reports an error when it is read.
+ */
 export class FieldMap<S extends Shape, F extends ReadableField> implements RuleFieldMap {
   readonly optional: (name: string) => F | undefined;
   readonly #shape: S;
