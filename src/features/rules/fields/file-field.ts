@@ -148,7 +148,8 @@ export class FileField implements RuleField {
 
   /**
    * Returns the field as a string with its source positions. A number or a word such as `true` is taken as it is
-   * written, because an expression may look like that.
+   * written, because an expression may look like that. `what`, here and in the other methods, describes the expected
+   * value for the error message. `takesFile` allows the tag `!file`.
    */
   placed(what: string, takesFile = false): SourceText | undefined {
     const { node, scope } = this;

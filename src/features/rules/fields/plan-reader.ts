@@ -41,8 +41,8 @@ export interface RuleMemory {
   /** True if `where` can be evaluated before the captures of an event are extracted. */
   readonly isWhereFirst: boolean;
   /**
-   * The rule's placement role, or `undefined` if it is stateless. If `strict` is undefined, the node option `copies`
-   * decides.
+   * The name under which the rule's state is assigned to nodes and replicated, or `undefined` if the rule is stateless.
+   * `strict` means that a key never has two owners. If it is undefined, the node option `copies` decides.
    */
   readonly role: { readonly name: RoleName; readonly strict: boolean | undefined } | undefined;
 }
@@ -52,7 +52,8 @@ export type RuleMap = FileMap<typeof ruleFields.shape>;
 
 /**
  * Compiles the fields of a rule that precede its actions, such as `each`, `where`, `window` and `alarm`, into a
- * `RulePlan`. `RuleReader` uses it in two phases.
+ * `RulePlan`. A rule keeps its state per key, which is the result of `each`, such as a device id. `RuleReader` uses
+ * this class in two phases.
  *
  * The constructor reads the fields in the order in which an event passes them. Each field can use the variables that
  * earlier ones add, so the current expression compiler is replaced as the reader goes on.
@@ -198,8 +199,8 @@ export class PlanReader {
   }
 
   /**
-   * Wraps `where` for a rule with an alarm: an event does not pass if it is missing a field that `where` or an
-   * aggregate needs.
+   * Wraps `where` for a rule with an alarm: its result is unknown (`undefined`) if the event is missing a field that
+   * `where` or an aggregate needs. With `unknownIf` set to `missing`, a `null` field counts as missing too.
    */
   #skipMissing(where: RuleValue<boolean> | undefined, unknownIf: UnknownIf): RulePlan['where'] {
     const expressions = this.eventExpressions;

@@ -21,7 +21,15 @@ import { findChild, textOf } from './yaml-nodes.js';
 const nodeSubtopics = ['offline', 'registered', 'command-result'];
 const noticeTopic = /\/device\/[^/]+\/[^/]+\/[^/]+$/;
 
-/** Compiles the `alarm` field. `where` is the source of the rule's `where` condition. */
+/**
+ * Compiles the `alarm` field of a rule into the plan that `AlarmMachine` runs. `where` is the source of the rule's
+ * `where` condition.
+ *
+ * Devices often report only some of their properties, so the conditions are compiled to be partial: they return
+ * `undefined` (unknown) for an event that lacks a field, and the alarm then stays as it is. By default that includes a
+ * `null` field and `has(x) && x > 80` without `x` (the mode `guarded`). With `ifMissing: evaluate`, only a condition
+ * that cannot be evaluated is unknown (`failing`).
+ */
 export function readAlarm(field: FileField, sources: AlarmSources, where: string): AlarmPlan {
   const fields = field.open(alarmFields);
   const { raise, clear, for: forMs, clearFor, times, within, silent, repeat, severity, ifMissing } = fields.all();
@@ -86,7 +94,11 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
   };
 }
 
-/** Wraps a condition for totals: the result is unknown unless it is the same with and without the expired values. */
+/**
+ * Wraps a condition for a rule with `total`, which aggregates across devices. `withExpired` has the aggregates as they
+ * would be if the values of silent devices still counted. The result is unknown unless it is the same for both, so that
+ * silence does not clear an alarm.
+ */
 function unknownIfExpiredDiffers(condition: PartialCondition): PartialCondition {
   return (message) => {
     const { value } = message;

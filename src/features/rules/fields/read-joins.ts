@@ -5,16 +5,23 @@ import type { RuleValue } from '../api.js';
 import { joinFields, joinExpected, ruleFields } from '../options.js';
 import type { FileField } from './file-field.js';
 
-/** One entry of `with`. */
+/**
+ * One entry of a rule's `with`. It joins a value to each event, which expressions read under `name`: a row of a CSV
+ * table, an entry of a shared map, or the latest value of a topic.
+ */
 export interface JoinPlan {
   readonly name: string;
   readonly kind: 'table' | 'map' | 'latest';
   /** The file, the name of the map, or the pattern of the topics. */
   readonly source: string;
+  /** Computes what to look up for an event: the key of the row or entry, or the topic. */
   readonly keyOf: RuleValue<string>;
   /** The source of the `key` expression. */
   readonly keyText?: string;
-  /** True if the rows of the table are keys that a `silent` alarm watches. */
+  /**
+   * True if the table lists the keys of a `silent` alarm, such as all expected devices. The alarm is then also raised
+   * for a key that has never sent an event.
+   */
   readonly isWatched: boolean;
 }
 

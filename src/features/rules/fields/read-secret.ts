@@ -1,3 +1,8 @@
+/**
+ * Parses the fields of a rule that may contain secrets, such as a URL, a header or a password. A secret names an
+ * environment variable or a file of the node, and is resolved each time a step runs. The result is therefore a list of
+ * parts: literal text, and references to secrets.
+ */
 import { findPlaceholderWarning, type SecretPart, splitSecret } from '../../../config/secret-text.js';
 import { errorText } from '../../../base/errors.js';
 import type { SourceText } from '../../../expression/api.js';

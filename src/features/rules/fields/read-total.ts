@@ -9,7 +9,11 @@ import type { RuleMap } from './plan-reader.js';
 /** Maximum number of results of a total. It equals the maximum number of aggregates of a window. */
 const resultsMax = 64;
 
-/** Reads `total`, if the rule has it. `from` holds the valid topic patterns of the rule. */
+/**
+ * Reads `total`, if the rule has it. A total aggregates the latest values of many devices at regular intervals, such as
+ * the sum of `watts` per site, and the rest of the rule receives these results in place of the reports. `from` holds
+ * the valid topic patterns of the rule.
+ */
 export function readTotal(rule: RuleMap, from: readonly string[]): TotalPlan | undefined {
   const fields = rule.optional('total')?.open(totalFields);
   if (fields === undefined) return undefined;

@@ -1,3 +1,8 @@
+/**
+ * The kinds of fields with which `options.ts` declares a rule file, in addition to the plain ones such as `text` and
+ * `duration`. Reading such a field compiles its expressions, and returns a function of the message. `expected`
+ * describes a valid value for error messages.
+ */
 import type { Field } from '../../../config/field.js';
 import { data, duration, lateSecret, text } from '../../../config/kinds.js';
 import { findDurationMs } from '../../../config/units.js';

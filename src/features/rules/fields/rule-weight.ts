@@ -1,3 +1,9 @@
+/**
+ * Keeps the compilation of rules from exhausting the heap. A short rule file can expand to far more memory, such as
+ * through patterns with alternatives. Each rule therefore reserves its estimated size from a shared pool while it is
+ * parsed, and gets an ordinary file error if it does not fit.
+ */
+
 /** A heap budget from which one or more rules reserve memory. */
 export interface HeapPool {
   freeBytes: number;

@@ -2,7 +2,10 @@ import { ClusterError, errorText } from '../../../base/errors.js';
 import type { Retry } from '../../../base/time/backoff.js';
 import type { RuleContext, RuleField, RuleNode, RuleStep, RuleValue } from '../api.js';
 
-/** The parsed actions of a rule. */
+/**
+ * The parsed actions of a rule, called its flow: a tree of steps such as `to`, `http` or `parallel`. `readFlow` creates
+ * it from the YAML, and `buildFlow` compiles it into a function that runs for each output of the rule.
+ */
 export interface FlowPlan {
   /** The top-level actions, which run concurrently. */
   readonly actions: readonly StepPlan[];
@@ -22,9 +25,14 @@ export interface StepPlan {
   readonly path: string;
   readonly work: StepWork;
   readonly name?: string | undefined;
-  /** The `if` expression. Like `items`, it returns a promise if its evaluation pauses. */
+  /**
+   * The `if` expression. Like `items`, it returns a promise if its evaluation is so long that it yields to the event
+   * loop.
+   */
   readonly condition?: RuleValue<boolean | Promise<boolean>> | undefined;
+  /** The steps of `else`. */
   readonly otherwise?: readonly StepPlan[] | undefined;
+  /** The `forEach` expression. */
   readonly items?: RuleValue | undefined;
   readonly select?: RuleValue | undefined;
   readonly retry?: Retry | undefined;

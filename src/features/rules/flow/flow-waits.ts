@@ -1,3 +1,12 @@
+/**
+ * Decides from the steps of a rule whether it must store an event before the event is acknowledged. If all actions send
+ * their outputs immediately, the acknowledgement can wait until those are stored. If work can remain after that, such
+ * as an HTTP request, a node failure would lose it.
+ *
+ * Each step has one of three waits. `none`: it completes synchronously. `kept`: it waits until a stream or bridge has
+ * stored its output, and so does the acknowledgement. `open`: it waits for something that the acknowledgement does not
+ * wait for.
+ */
 import type { RuleStep } from '../api.js';
 import { everyMs } from '../steps/every-ms.js';
 import { bridge, stream } from '../steps/queues.js';
