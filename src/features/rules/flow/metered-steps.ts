@@ -1,3 +1,9 @@
+/**
+ * Wraps the actions of a tenant's rule, so that one tenant cannot use up the CPU or the memory of a node. CPU is
+ * charged to the tenant's `Budget` in budget steps, which are units of work and not the steps of the rule file. The
+ * memory of waiting actions is charged to the `steps` account of its `TenantQuota`. While the tenant is suspended,
+ * asynchronous actions wait.
+ */
 import type { Budget } from '../../../expression/budget.js';
 import type { RuleValue } from '../api.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';

@@ -9,29 +9,35 @@ import type { AlarmPlan, AlarmWait, RulePlan } from './rule-plan.js';
 
 type Timer = RuleKeyInfo['timers'][number]['kind'];
 
-/** An event with its key time. `isHit` is the result of `raise`, or `undefined` if that is unknown. */
+/**
+ * An event with its time. `isHit` is the result of `raise`, or `undefined` if that is unknown because a field is
+ * missing.
+ */
 type EvaluatedEvent = Readonly<{ message: RuleMessage; isHit: boolean | undefined; timeMs: number }>;
 
 /** The timers of an alarm. If two have the same deadline, the one listed first fires first. */
 export const alarmTimers: readonly Timer[] = ['for', 'silent', 'clearFor', 'within', 'mute', 'escalate', 'repeat'];
 
 /**
- * State machine for the alarm of one key. `RuleMachine` feeds it events, window results, timers and user requests. All
- * state is in the `KeyState`. A method that changes the alarm returns the change as an output.
+ * State machine for the alarm of one key of a rule, such as one device. `RuleMachine` feeds it events, window results,
+ * timers and user requests. All state is in the `KeyState`. A method that changes the alarm returns the change as an
+ * output, for which the rule's actions run.
  *
  * States:
  * - Inactive: no alarm, or a cleared one. It is raised when `raise` is true (for the time `for`, or `times` times), or
  *   after `silent` without events.
  * - Active: it repeats and escalates until it is acknowledged (`seen`), and its severity can change. It clears when its
  *   cause ends (for the time `clearFor`), or on request.
- * - Active and muted: nothing repeats or escalates. The end of the mute announces the alarm.
+ * - Active and muted, as during maintenance: nothing repeats or escalates. The end of the mute announces the alarm.
  *
  * Invariants:
  * - `atMs` increases with each change of a key, so output ids are unique.
  * - No action may run for an output that has `muted`.
  * - Deadlines are derived from the state by `dueMs`.
  *
- * `nowMs` is the clock of the node. *Key time* is the event time of the key, see `KeyState.skewMs`.
+ * `nowMs` is the clock of the node. *Key time* follows the timestamps of the key's events: it is `nowMs + skewMs` in a
+ * rule with `time`, and otherwise equals `nowMs`. `holdsMs` is the key time at which a running `for` or `clearFor` wait
+ * began, `heardMs` the start of the `silent` wait, and `toldMs` the time of the last notification.
  */
 export class AlarmMachine {
   readonly #rule: RulePlan;

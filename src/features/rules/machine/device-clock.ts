@@ -1,3 +1,13 @@
+/**
+ * Decides which of two messages of a device is newer, and detects a device clock that was set back. A stateful rule
+ * drops old messages, so that a delayed report cannot clear an alarm. Without this detection it would drop all reports
+ * of a device whose clock has been reset.
+ *
+ * A `Reading` is the position of a message: `[deviceHash, order, mustStore]`. Its `order` is
+ * `[connection, arrival, arrivedMs, ownMs]`: the number of the device's connection (0 if unknown), the count of reports
+ * at the gateway (0 if it passed none), the arrival time, and the device's own timestamp. `mustStore` means that the
+ * order cannot be recovered from the latest values of the device.
+ */
 import { hashText } from '../../../base/hash.js';
 import { findOrder, isOlder } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
@@ -13,7 +23,10 @@ const yearMs = 365 * dayMs;
 const lateRunMin = 3;
 const lateRunMsMin = 60_000;
 
-/** Returns the newest time that a key has seen or reported, or `-Infinity` for a new key. */
+/**
+ * Returns the newest time that a key has seen, or `-Infinity` for a new key. It considers the events in the reorder
+ * buffer (`held`), the last event, the end of the last window, and the device's timestamp in the last reading.
+ */
 export function newestMs({ held, eventMs = -Infinity, closedMs = -Infinity, reading }: KeyState): number {
   return Math.max(held?.at(-1)?.[0] ?? -Infinity, eventMs, closedMs, reading?.[1][3] ?? -Infinity);
 }

@@ -14,8 +14,9 @@ const failuresMax = 1000;
 const quietMs = 3_600_000;
 
 /**
- * Detects whether about half or more of the recent attempts have failed. Successes need no call: each method takes
- * `tries`, the total number of attempts so far.
+ * Detects whether about half or more of the recent attempts have failed. `RuleMonitor` has one for the events of a rule
+ * and one for its actions, and raises a health warning while either is failing. Successes need no call: each method
+ * takes `tries`, the total number of attempts so far.
  */
 export class FailureStreak {
   #failures = 0;

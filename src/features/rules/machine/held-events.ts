@@ -1,4 +1,8 @@
-/** The reorder buffer of a key (`KeyState.held`), which passes events to their windows in order of event time. */
+/**
+ * The reorder buffer of one key of a rule (`KeyState.held`). In a rule with `time`, events can arrive out of order, so
+ * each is held for the time `late` and then passed to its windows in order of event time. An entry is
+ * `[timeMs, bytes, inputs, message]`, where `inputs` are the values for the window's aggregates.
+ */
 import { type HeldEvent, KeyState, OpenWindow, weigh } from './key-state.js';
 import { addToWindows } from './open-windows.js';
 import type { WindowPlan } from './rule-plan.js';

@@ -1,3 +1,8 @@
+/**
+ * The binary format of a record, which is the stored and replicated state of one key of a rule, such as one device. It
+ * has a header, the times and the numbers of the open windows as varints, and then, only if needed, all other values
+ * encoded by the codec. Earlier releases read these records too, so the layout must stay compatible.
+ */
 import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Codec } from '../../../io/codec/api.js';
@@ -8,7 +13,10 @@ export const recordVersion = 1;
 
 /** The header of a record. It identifies the version of the rule and the node that wrote it. */
 export interface RecordHead {
-  /** The `RulePlan.shape` of the rule version that wrote the record. */
+  /**
+   * The hash of the rule fields that determine what the state means, in the version that wrote the record. State with
+   * another hash is discarded.
+   */
   readonly shape: number;
   /** Hash of the name of the node whose clock the times in the record refer to. */
   readonly clock: number;

@@ -47,7 +47,7 @@ export type HeldEvent = readonly [
  */
 export type LateRun = readonly [sinceMs: number, timeMs: number, count: number];
 
-/** Ordering information of a device report or device event. */
+/** The position of a report or event among those of its device, by which an alarm recognizes an older message. */
 export type Reading = readonly [
   /** Hash of the device, because devices of two products can share a key. */
   source: number,
@@ -60,8 +60,12 @@ export type Reading = readonly [
 ];
 
 /**
- * The state of one key of a rule. Times are on the clock of the owner node, unless they are marked as *key time*, which
- * is the event time of this key (see `skewMs`).
+ * The state of one key of a stateful rule: its windows, its alarm and the times from which its timers follow. A key is
+ * a result of the rule's `each`, such as a device id. `RuleMachine` changes the state on the node that owns the key,
+ * and it is stored and replicated as a binary record.
+ *
+ * Times are on the clock of that node, unless they are marked as *key time*, which follows the timestamps of this key's
+ * events (see `skewMs`).
  */
 export class KeyState {
   readonly key: string;
@@ -77,7 +81,9 @@ export class KeyState {
   closedMs: number | undefined = undefined;
   /** Key time of the newest event that is not held. */
   eventMs: number | undefined = undefined;
-  /** The newest reading that the alarm could evaluate. See `RulePlan.ordersReadings`. */
+  /**
+   * The position of the newest message that the alarm could evaluate. Older messages of the same device are dropped.
+   */
   reading: Reading | undefined = undefined;
   /**
    * Key time since which `raise` has been true or, for an active alarm, since which its clear condition has been true.
@@ -102,10 +108,14 @@ export class KeyState {
   held: HeldEvent[] | undefined = undefined;
   /** Total size of the events in `held`. */
   heldBytes: number = 0;
+  /** The current streak of late events, from which a device clock that was set back is detected. */
   lateRun: LateRun | undefined = undefined;
   /** True if the alarm has evaluated an empty window since the last non-empty one. */
   isQuiet: boolean = false;
-  /** Meter state of the `delta` aggregates: five numbers per aggregate, see `toIncreases`. */
+  /**
+   * Meter state of the `delta` aggregates, unrelated to `reading`. It has five sections, one for each field of a
+   * `Meter`, with one entry per aggregate in each.
+   */
   readings: (number | undefined)[] | undefined = undefined;
   /** Key times of the last events for which `raise` was true. */
   hits: number[] | undefined = undefined;

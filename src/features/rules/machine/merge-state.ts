@@ -1,3 +1,9 @@
+/**
+ * Merges the state of one key of a rule when a network partition heals. Unless the rule is strict, both sides have kept
+ * running it, so each may have its own windows and alarm for the key. One state wins. An active alarm that loses is put
+ * into `ended`, so that it is announced as cleared. In a state, `usedMs` is the time of its last event, and `heardMs`
+ * is set only for a `silent` alarm.
+ */
 import type { Alarm } from '../api/rule-state.js';
 import { isOlderReading } from './device-clock.js';
 import type { KeyState } from './key-state.js';

@@ -3,8 +3,11 @@ import type { Aggregate } from './aggregates.js';
 import type { KeyState } from './key-state.js';
 
 /**
- * Replaces each meter reading of a `delta` aggregate in `inputs` by its increase. An out-of-order event adds nothing,
- * because the newer event has already counted that increase.
+ * Implements the aggregate `delta` of a window, which computes the consumption from a cumulative meter: the readings
+ * 100, 101, 103 give 3. `inputs` has one value of an event for each aggregate, and each meter reading in it is replaced
+ * by its increase. If a reading shows that an earlier one was wrong, the open windows are corrected.
+ *
+ * An out-of-order event (`isBehind`) adds nothing, because the newer event has already counted that increase.
  */
 export function toIncreases(
   aggregates: readonly Aggregate[],

@@ -1,9 +1,14 @@
+/**
+ * Converts the stored state of one key of a rule when its context changes: to the clock of another node, or to a new
+ * version of the rule.
+ */
 import { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
 /**
  * Converts a state to a clock that is `shiftMs` ahead. Each timer keeps its remaining time, and calendar-aligned times
- * stay aligned.
+ * stay aligned. If `skewMs` is set, the times of events and windows follow the device's clock, so only that offset
+ * changes for them.
  */
 export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): void {
   state.usedMs += shiftMs;
@@ -32,8 +37,9 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
 const behindMsMax = 60_000;
 
 /**
- * Adapts the state of a key to another version of its rule. `shape` is the `RulePlan.shape` of the version that wrote
- * the state.
+ * Adapts the state of a key to another version of its rule. `shape` is a hash of the fields that determine what the
+ * state means, from the version that wrote it. If it differs from the plan's, the state is reset, and an active alarm
+ * is queued to be announced as cleared.
  */
 export function adaptState(plan: RulePlan, state: KeyState, shape: number): KeyState {
   const { alarm, keeps } = plan;

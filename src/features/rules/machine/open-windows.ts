@@ -1,11 +1,16 @@
+/**
+ * Assigns the events of one key of a rule to its open windows. With a `calendar`, windows have fixed bounds on the
+ * clock, and may overlap. Without one, a window begins with its first event, and each event extends it by `idleMs`, up
+ * to `maxMs`.
+ */
 import { addInputs } from './aggregates.js';
 import { type KeyState, OpenWindow } from './key-state.js';
 import { toIncreases } from './meters.js';
 import type { WindowPlan } from './rule-plan.js';
 
 /**
- * Adds an event to each window that contains its time, and opens missing windows. Modifies `inputs`. Returns false if
- * the list of an aggregate is full.
+ * Adds an event to each window that contains its time, and opens missing windows. `inputs` has the event's value for
+ * each aggregate, and is modified. Returns false if the list of a `collect` or `distinct` aggregate is full.
  */
 export function addToWindows(plan: WindowPlan, state: KeyState, timeMs: number, inputs: unknown[]): boolean {
   const { calendar, aggregates } = plan;

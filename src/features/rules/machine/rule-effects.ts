@@ -13,7 +13,11 @@ export interface RuleEvent extends RuleMessage {
   variables: Record<string, unknown> | undefined;
 }
 
-/** The callbacks that the driver provides to the state machine of a rule. */
+/**
+ * The callbacks through which `RuleMachine`, the pure state machine of a stateful rule, reaches the outside. Its
+ * driver, which is a running rule or a replay of the history, provides them. A key is the unit of the rule's state,
+ * such as one device, and an output is a result for which the rule's actions run.
+ */
 export interface RuleEffects {
   /** Adds the values of `with` to the variables of a message. */
   join(message: RuleMessage, variables: Record<string, unknown>): void;

@@ -24,17 +24,19 @@ import { dayMs } from './window-calendar.js';
 const catchUpMs = 60_000;
 
 /**
- * Pure state machine of a stateful rule. The driver passes it the `KeyState` of one key with an event (`take`) or with
- * the current time (`advance`). It mutates that state and emits outputs through `RuleEffects`. It has no mutable state
- * of its own.
+ * Pure state machine of a stateful rule. State is kept per key, which is the result of the rule's `each`, such as a
+ * device id. The driver passes in the `KeyState` of one key with an event (`take`) or with the current time
+ * (`advance`). The machine mutates that state, and emits outputs for the rule's actions through `RuleEffects`. It has
+ * no mutable state of its own.
  *
  * Depending on the plan, an event goes into windows, to the `AlarmMachine`, or through `where` and `select`. Window
- * results can feed the alarm. A rule with `at` runs on its schedule.
+ * results can feed the alarm. A rule with `at` runs on its schedule. The outcome `held` means that an event was
+ * accepted without causing an output.
  *
  * Times are whole milliseconds since 1970. In a rule with `time`, each key has its own *key time*, which is the node
- * clock plus `KeyState.skewMs`. Events are then held for `late`, so that windows get them in order of event time. An
- * event is late, and is dropped, if it precedes the end of the last closed window or, without windows, the newest
- * event.
+ * clock plus `KeyState.skewMs`. Events then wait in a reorder buffer (`KeyState.held`) for `late`, so that windows get
+ * them in order of event time. An event is late, and is dropped, if it precedes the end of the last closed window or,
+ * without windows, the newest event.
  *
  * Invariants:
  * - Timers that are due fire in order of deadline, and before the next event is processed.
@@ -188,8 +190,11 @@ export class RuleMachine {
   }
 
   /**
-   * True if a reading is older than the last evaluated one, and must be dropped. If the device clock was set back, the
-   * key accepts the new clock instead.
+   * True if a device's message is older than the last evaluated one, and must be dropped. If the device clock was set
+   * back, the key accepts the new clock instead.
+   *
+   * `reading[1]` is the order of the message: `[connection, arrival, arrivedMs, ownMs]`. `arrival` is 0 if it passed no
+   * gateway, and `ownMs` is the device's own timestamp.
    */
   #isOlder(state: KeyState, reading: Reading): boolean {
     if (!isOlderReading(reading, state.reading)) return false;
@@ -311,8 +316,8 @@ export class RuleMachine {
   }
 
   /**
-   * Adds an event to its windows. Returns true if the oldest window has now reached `count`, and the caller must close
-   * it.
+   * Adds an event, given as `[timeMs, bytes, inputs, message]`, to its windows. Returns true if the oldest window has
+   * now reached `count`, and the caller must close it.
    */
   #add(state: KeyState, plan: WindowPlan, held: HeldEvent, nowMs: number): boolean {
     const { 0: timeMs, 2: inputs = [], 3: event } = held;
