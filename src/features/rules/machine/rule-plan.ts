@@ -4,7 +4,11 @@ import type { RuleMessage, RuleValue } from '../api.js';
 import type { Aggregate } from './aggregates.js';
 import type { WindowCalendar } from './window-calendar.js';
 
-/** The compiled part of a rule that processes an event before the actions run. */
+/**
+ * The compiled part of a rule that processes an event before the actions run. `PlanReader` builds it from the YAML, and
+ * most members are named after their fields there. `RuleMachine` runs it on the state of one key, which is a result of
+ * the rule's `each`, such as a device id.
+ */
 export interface RulePlan {
   readonly name: string;
   /**
@@ -47,7 +51,8 @@ export interface RulePlan {
   /** Which values the expressions use, and each key must therefore store. `event` is the last event of a window. */
   readonly keeps: Readonly<Record<'previous' | 'elapsed' | 'published' | 'event', boolean>>;
   /**
-   * False if no action can see the value of `KeyState.cause`. An active alarm then does not need to store a newer one.
+   * False if no action can see the value of the event that is stored as the cause of an alarm. An active alarm then
+   * does not need to store a newer one.
    */
   readonly showsCauseValue: boolean;
 }

@@ -10,8 +10,9 @@ interface DueKeys {
 }
 
 /**
- * Keys ordered by the time at which to check them. Each key costs one reference. Entries are never cancelled: the state
- * of a key says whether it is really due.
+ * The timer queue of a stateful rule: its keys, such as device ids, ordered by the time at which to check their windows
+ * and alarms. Each key costs one reference. Entries are never cancelled: the state of a key says whether it is really
+ * due.
  */
 export class WakeList {
   readonly #keys = new Map<number, DueKeys>();

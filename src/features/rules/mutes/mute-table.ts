@@ -24,8 +24,9 @@ export type HasLabel = (device: string, label: string) => boolean | undefined;
 const limits = { operator: 1000, tenant: 100, endedFactor: 10, labels: 16 };
 
 /**
- * One node's replica of all mutes in the cluster. The only change to a mute is that it ends, so replicas converge in
- * any message order.
+ * One node's replica of all mutes in the cluster. A mute is a maintenance window in which the alarms of a rule, device,
+ * product or label run no actions. Rules look up mutes here synchronously, and `SharedMutes` exchanges the records with
+ * other nodes. The only change to a mute is that it ends, so replicas converge in any message order.
  */
 export class MuteTable {
   /** All records, by tenant and then by id. The tenant of the operator is `undefined`. */

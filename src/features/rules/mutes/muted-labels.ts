@@ -10,8 +10,9 @@ import { eachSelected, findStateName } from '../../devices/api/device-attributes
 const selectorsPerList = 16;
 
 /**
- * Caches which devices have the labels that mutes refer to, because raising an alarm cannot wait for the device
- * directory. The cache is loaded by a scan and updated by device state events. It is idle while no mute has a label.
+ * Caches which devices have the labels that mutes refer to. A mute can silence the alarms of all devices with a label,
+ * such as `site=north`, and raising an alarm cannot wait for the device directory. The cache is loaded by a scan and
+ * updated by device state events. It is idle while no mute has a label.
  */
 export class MutedLabels {
   readonly #node: HostNode;

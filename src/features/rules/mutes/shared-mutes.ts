@@ -27,8 +27,10 @@ const labelsTimeoutMs = 3000;
 const wakeDelayMs = 500;
 
 /**
- * Replicates the mutes among all nodes with stateful rules, persists them, and serves `mutesContract`. It runs no timer
- * while there are no mutes.
+ * Replicates the mutes, which are maintenance windows that silence alarms, among all nodes with stateful rules. It also
+ * persists them and serves `mutesContract`. It needs no registry: `GossipedMap` sends each change to all peers, and
+ * repairs missed ones in periodic rounds. When a mute ends early, the rules that it has matched are woken to announce
+ * their alarms. No timer runs while there are no mutes.
  */
 export class SharedMutes {
   readonly table: MuteTable;
@@ -77,8 +79,8 @@ export class SharedMutes {
   }
 
   /**
-   * Resolves when this node has the mutes of its peers, or they do not respond. The node MUST NOT own a key before
-   * then.
+   * Resolves when this node has the mutes of its peers, or they do not respond. The node MUST NOT own the state of a
+   * rule before then, or it could announce a muted alarm.
    */
   async start(): Promise<void> {
     this.#node.rpc.register(

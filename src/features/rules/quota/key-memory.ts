@@ -15,7 +15,12 @@ interface SlotMemory {
   decodedBytes: number;
 }
 
-/** Charges the keys of one rule to the memory quota of its tenant. */
+/**
+ * Charges the state of one rule to the memory quota of its tenant. The state consists of keys, such as one per device.
+ * Each is stored as an encoded record, and takes extra heap while it is decoded, from an event until the next write.
+ * Keys are accounted by slot, a group of keys that moves between nodes as a whole, so that `unload` can release them
+ * together.
+ */
 export class KeyMemory {
   readonly #quota: TenantQuota;
   readonly #slots = new Map<object, SlotMemory>();

@@ -25,8 +25,12 @@ class OpenEvent implements Live<OpenEvent> {
 }
 
 /**
- * Tracks the open events of one rule of a tenant: events that require an acknowledgement and whose outputs are not
- * stored yet. `fillMax` is the result of `findFillMax` for an event.
+ * Applies backpressure to the rules of a tenant whose targets are stuck. An event is open while its sender waits for an
+ * acknowledgement and the rule's outputs for it are not stored yet. Each rule has one instance, and all rules of a
+ * tenant share one limit.
+ *
+ * `fillMax` is a factor from 1 to 2 for that limit. It grows with the number of rules that the event has passed
+ * through, its hop count, so that rules that feed each other cannot deadlock.
  */
 export class OpenEvents {
   readonly #clock: Clock;

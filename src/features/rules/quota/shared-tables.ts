@@ -17,7 +17,11 @@ const keyLengthMax = 64;
 /** How long an id must be retained: a node retries the delivery of a report for this long. */
 const idRetentionMs = 20_000;
 
-/** Tables of the rules of one tenant. They share one bounded map, which evicts its oldest key. */
+/**
+ * Creates the small lookup tables of one tenant's rules, such as the ids of recent events for deduplication, or the
+ * time of the last output per key for `every`. All tables share one bounded map, which evicts its oldest key, so their
+ * memory does not grow with the number of rules.
+ */
 export class SharedTables<Value> {
   readonly #account: TableAccount;
   readonly #fillMax: number;

@@ -1,3 +1,7 @@
+/**
+ * Lets the steps that throttle with `every` keep their time per key within the memory quota of a tenant. The quota
+ * travels in the context of the step.
+ */
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { KeyTimes } from '../../../base/time/rate-limit.js';
 import type { RuleContext } from '../api.js';

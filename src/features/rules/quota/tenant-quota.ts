@@ -62,8 +62,9 @@ export class MemoryAccount {
 }
 
 /**
- * The memory quota of all rules of one tenant on one node. Their CPU quota is `budget`. See
- * docs/decisions/0071-share-of-rules.md.
+ * The memory quota of all rules of one tenant on one node, which keeps that tenant from exhausting the heap that it
+ * shares with others. The tenant's `ruleMax` is divided into accounts, and the code that holds memory adds its bytes to
+ * the matching one. Their CPU quota is `budget`. See docs/decisions/0071-share-of-rules.md.
  */
 export class TenantQuota {
   static readonly #byBudget = new WeakMap<Budget, TenantQuota>();

@@ -7,8 +7,9 @@ import { receiversOf } from './node-receivers.js';
 import { queryDeliveries, queueToRole } from './stored-queue.js';
 
 /**
- * Adds to each alarm of a page the delivery status of its notifications. A queue that does not respond is skipped, so
- * that it cannot hide an alarm.
+ * Adds to each alarm of a page the delivery status of its notifications. They are in the message queue of its rule, and
+ * in those of the receivers (mail, webhook or chat) of its tenant. Each queue lives on one node and is addressed by its
+ * `role` name. A queue that does not respond is skipped, so that it cannot hide an alarm.
  */
 export async function addDeliveries(node: HostNode, placement: Placement, page: AlarmPage): Promise<AlarmPage> {
   const queriesByRole = new Map<string, { readonly receiver: string | undefined; readonly alarms: Alarm[] }>();

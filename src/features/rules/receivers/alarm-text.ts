@@ -1,3 +1,7 @@
+/**
+ * Formats alarm changes as the title and the text of a notification, such as a mail or a chat message. One message can
+ * carry many alarms, so they are grouped into sections, and only counted where the size limit requires it.
+ */
 import { findValueDevice } from '../../../cluster/access/alarm-device.js';
 import { timeToText } from '../../../base/date-text.js';
 import { readField } from '../../../base/errors.js';

@@ -10,9 +10,12 @@ import { type StoredQueue, toQueuedAlarm } from './stored-queue.js';
 const pageMax = 500;
 
 /**
- * Reconciles the queue of a receiver with the list of active alarms. The queue can miss changes that predate the
- * receiver, that came from nodes of an earlier release, or that arrived while it was full. Does nothing unless this
- * node owns the queue.
+ * Reconciles the queue of a receiver, which sends alarms to a mailbox, webhook or chat, with the cluster's list of
+ * active alarms. The queue can miss changes that predate the receiver, that came from nodes of an earlier release, or
+ * that arrived while it was full. Such raises and clears are added. Does nothing unless this node owns the queue.
+ *
+ * The queue has the last change of each alarm under its `place`, which is the rule and the key. The argument `''`
+ * selects these alarm changes, as opposed to the messages of `notify` steps.
  */
 export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: string | undefined): Promise<void> {
   const { own } = queue;

@@ -17,6 +17,10 @@ export const receiversOf = perNode('receivers', (host) => new NodeReceivers(host
 
 const none: ReadonlyMap<string, RunningReceiver> = new Map();
 
+/**
+ * The receivers that run on this node, by tenant. A receiver is a resource that sends alarms to a mailbox, a webhook or
+ * a chat. This class starts and stops them, lets rules find their queues, and serves `receiver ls` and `receiver test`.
+ */
 class NodeReceivers implements QueueHost {
   readonly #host: FeatureHost;
   readonly #byTenant = new Map<string | undefined, Map<string, RunningReceiver>>();

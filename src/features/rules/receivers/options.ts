@@ -1,3 +1,7 @@
+/**
+ * Declares the fields of a receiver: a resource that sends the alarms of rules to a mailbox, a webhook or a chat. The
+ * reference manual is generated from their comments.
+ */
 import {
   boolean,
   choice,

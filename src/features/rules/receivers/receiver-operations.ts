@@ -25,7 +25,7 @@ const test = defineWire(service, 'test', call<{ readonly name: string }, Receive
 /** Timeout of a receiver test. It exceeds the maximum `timeout` of a receiver. */
 const testTimeoutMs = 30_000;
 
-/** The CLI and HTTP operations on receivers. */
+/** The CLI and HTTP operations on receivers, the resources that send alarms to a mailbox, a webhook or a chat. */
 export const receiverOperations = [
   defineGroup('receiver', 'list and test the receivers of alarms'),
   defineOperation({

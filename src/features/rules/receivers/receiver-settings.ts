@@ -14,7 +14,7 @@ export const receiverTypes = ['mail', 'webhook', 'slack', 'teams', 'telegram', '
 /** The channel through which a receiver sends its messages. */
 export type ReceiverType = (typeof receiverTypes)[number];
 
-/** A validated receiver document. */
+/** The validated document of a receiver, a resource that sends alarms to a mailbox, a webhook or a chat. */
 export type ReceiverSettings = Resolved<typeof receiverResource> & { readonly type: ReceiverType };
 
 /** Matches an HTTP URL without credentials, which could not be redacted from errors. */
