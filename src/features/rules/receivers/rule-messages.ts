@@ -30,8 +30,11 @@ const announceMax = 500;
 const retentionMs = { ofAlarm: dayMs, other: 3_600_000 };
 
 /**
- * Routes the notifications of one rule: its alarm changes go to the queues of the receivers, and the messages of its
- * `notify` steps that must wait go to a queue of its own.
+ * Routes the notifications of one rule into durable queues. A receiver is a resource that sends alarms to a mailbox, a
+ * webhook or a chat, and the rule's alarm changes go to the queue of each receiver.
+ *
+ * A `notify` step with its own address sends directly. If that fails, or its repeat limit (`every`) delays the message,
+ * it goes to the rule's own queue, which later sends it through the same step.
  */
 export class RuleMessages implements StepMessages {
   readonly #rule: string;
@@ -185,6 +188,11 @@ export class RuleMessages implements StepMessages {
     }
   }
 
+  /**
+   * Converts the message of a step for a queue. `place` is its subject and `line` its source, and a newer message with
+   * the same pair replaces it. Messages of one `group` can be joined into a batch, of which each fills the fraction
+   * `share`.
+   */
   #toQueued(given: StepMessage): QueuedMessage {
     const { context, text, limitKey, address, joinedBytesMax } = given;
     const { step = '', clock } = context;

@@ -41,7 +41,12 @@ const labelsTimeoutMs = 3000;
 const displayNamesMax = 50;
 const droppedLogLine = 'mail for deferred addresses is given up';
 
-/** One receiver on this node. The instance survives updates of the receiver's settings. */
+/**
+ * One receiver on this node. A receiver is a resource that sends alarms to a mailbox, a webhook or a chat. Rules put
+ * their alarm changes into its `queue`, which stores and batches them. This class selects the alarms that match the
+ * receiver's `routes`, formats and sends each batch, and regularly reconciles the queue with the active alarms. The
+ * instance survives updates of the settings.
+ */
 export class RunningReceiver {
   readonly queue: StoredQueue;
   settings: ReceiverSettings;

@@ -13,7 +13,10 @@ import { toRetryAfter } from '../steps/retry-after.js';
 import { UsedSecrets } from '../steps/used-secrets.js';
 import { addressOf, httpUrl, type ReceiverSettings, type ReceiverType } from './receiver-settings.js';
 
-/** One outgoing message of a receiver. */
+/**
+ * One outgoing message of a receiver, which is a resource that sends alarms to a mailbox, a webhook or a chat.
+ * `sendNotice` converts it to the format of that service.
+ */
 export interface Notice {
   /** Idempotency key. Attempts with the same content have the same id. */
   readonly id: string;

@@ -51,7 +51,10 @@ export interface StoredQueueDeps {
    * addresses.
    */
   expired(count: number): void;
-  /** Returns the maximum sum of `share` in a batch of step messages. */
+  /**
+   * Returns how many chat-sized batches of `notify` messages fit into one message of this receiver. It limits the sum
+   * of their `share`.
+   */
   textShares?(): number;
   /** Makes one attempt to send a batch. Never rejects. */
   send(batch: Batch, cancel: CancelToken): Promise<SendResult>;
@@ -120,9 +123,13 @@ export async function queryDeliveries(
 }
 
 /**
- * The durable outgoing message queue of a receiver or a rule. It drives a `MessageQueue`, which decides what to send,
- * and stores its records in a placement role with one slot. Every node with that receiver or rule has an instance, and
- * routes its calls to the owner of the slot. Only the owner sends.
+ * The durable, replicated queue of outgoing notifications of a rule or of a receiver (a resource that sends alarms to a
+ * mailbox, a webhook or a chat). It drives a `MessageQueue`, which decides what to send. The records are stored through
+ * placement, as a role with a single slot, so the whole queue has one owner node. Every node with that receiver or rule
+ * has an instance, and routes its calls to the owner. Only the owner sends.
+ *
+ * A message is identified by its `place`, which is its subject, such as the rule and key of an alarm, and by its
+ * `line`, which is its source: a `notify` step, or `''` for an alarm change.
  *
  * States:
  * - Not the owner: the instance only forwards calls.
@@ -292,6 +299,10 @@ export class StoredQueue {
     return this.#add({ message, waitMs: routing.waitMs() });
   }
 
+  /**
+   * Removes the waiting `notify` messages that this alarm change makes untrue, such as one about a raise after the
+   * alarm has cleared.
+   */
   #contradict(alarm: Alarm): void {
     const { routing, clock, logger, kind, name } = this.#deps;
     if (this.#open().contradict(alarm, routing !== undefined, clock.now()) === 0) return;

@@ -14,7 +14,10 @@ export interface EventGateDeps {
   readonly monitor: RuleMonitor;
   /** True if the rule is at its concurrency limit. Call `EventGate.wake` when that ends. */
   isFull(): boolean;
-  /** Processes an event. It throws or rejects only for an event with an id. */
+  /**
+   * Processes an event. It throws or rejects only for an event with an id, whose sender waits for an acknowledgement.
+   * `id` and `isOwn` are passed through unchanged.
+   */
   take(event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void>;
 }
 
@@ -25,16 +28,16 @@ interface Waiting {
 }
 
 /**
- * Keeps the events of an operator's rule in order while the work for one of them is paused. This is stage 2 in the
- * comment of `RunningRule`.
+ * Keeps the events of a rule in order while the work for one of them is paused. `RunningRule` passes each event through
+ * it before evaluation. Only the rules of the cluster's operator have one, because a tenant's expressions never pause.
  *
  * A long expression continues in later turns of the event loop (`RuleScheduler`). Meanwhile the bus delivers more
  * events, and a small one would finish first: the command "off" could overtake the "on" before it.
  *
  * - Open: nothing is paused or queued. `take` runs the event synchronously, and allocates nothing.
- * - Closed (`isBusy`): from a pause until the queue is empty again. Both plain and acknowledged events are queued. The
- *   queue advances while no work is paused and the rule is below `concurrencyMax`, a limit that the bus cannot apply to
- *   events that it has already delivered.
+ * - Closed (`isBusy`): from a pause until the queue is empty again. Both plain events from the bus and events that
+ *   await an acknowledgement are queued. The queue advances while no work is paused and the rule is below
+ *   `concurrencyMax`, a limit that the bus cannot apply to events that it has already delivered.
  */
 export class EventGate {
   /** Schedules the work for events. Its pauses close the gate. */

@@ -12,8 +12,8 @@ export interface KeyQueueDeps {
   readonly monitor: RuleMonitor;
   readonly scheduler?: RuleScheduler | undefined;
   /**
-   * Processes an event, and never throws. `slot` is passed during a call or a handover, when the slot may be modified
-   * even if it is not serving.
+   * Processes an event, and never throws. A slot is a group of keys that moves between nodes as a whole. `slot` is
+   * passed during a call or a handover, when it may be modified even if it is not serving.
    */
   run(taken: ForwardedEvent, slot?: OwnedSlot): void;
   /** Called when `oldestMs` has changed. */
@@ -30,13 +30,14 @@ interface Entry {
 const smallBytesMax = 4096;
 
 /**
- * Queues the plain events of an operator's stateful rule that reach the owner of their key in a turn with no steps
- * left. This is stage 7 in the comment of `RunningRule`. A state change cannot be paused or repeated, so the node can
- * only yield between events.
+ * Keeps a stateful rule from blocking the event loop on the node that owns its keys (the units of its state, such as
+ * devices). Rules may use only a limited number of expression steps per turn of the event loop. A state change cannot
+ * be paused or repeated, so the node can only yield between events. Those that arrive when no steps are left wait here.
+ * This applies only to the operator's rules, and to events that need no acknowledgement.
  *
  * Nothing may overtake the queued events of a key, or the result could be a false alarm or an event in the wrong
- * window. Timers can wait, and use `oldestMs` to do so. An acknowledged event, a request or a handover cannot wait, so
- * it first flushes the events of its keys.
+ * window. Timers can wait, and use `oldestMs` to do so. An acknowledged event, a request or a handover to another node
+ * cannot wait, so it first flushes the events of its keys.
  *
  * Each entry is therefore in two queues: that of the rule and that of its key. A flush removes it only from the queue
  * of its key and sets `hasRun`, so that the queue of the rule skips it later.

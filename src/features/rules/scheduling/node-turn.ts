@@ -24,14 +24,16 @@ export const keyCostBytes = 512;
 type ReadRecords = (bytesMax: number) => number;
 
 /**
- * The budgets that all rules of a node share in one turn of the event loop. A limit per rule would be multiplied by the
- * number of rules.
+ * Keeps rules from blocking the event loop, with budgets that all rules of a node share in one turn of that loop. A
+ * limit per rule would be multiplied by the number of rules.
  *
- * - Expression steps, for the operator's rules; each tenant has its own budget. While a turn has steps left, work runs
- *   synchronously. After that, pausable work moves to `slices`, and queues wait in `plan`. Once the turn `isOverdue`,
- *   stateful rules with long work also delay their timers and refuse acknowledged events.
- * - Bytes of records to decode, for all rules. There are three budgets, so that an alarm that is due waits neither for
- *   a rule that is loading its keys, nor for a thousand windows that closed earlier.
+ * - Expression steps (about one per operator of an expression), for the rules that belong to no tenant; each tenant has
+ *   its own budget. While a turn has steps left, work runs synchronously. After that, pausable work moves to `slices`,
+ *   and queues wait in `plan`. Once the turn `isOverdue`, stateful rules with long work also delay their timers and
+ *   refuse events that await an acknowledgement.
+ * - Bytes of records to decode, for all rules. A record is the stored state of one key, such as a device. There are
+ *   three budgets, so that an alarm that is due waits neither for a rule that is loading its keys, nor for a thousand
+ *   windows that closed earlier.
  */
 export class NodeTurn {
   static readonly of: (clock: Clock) => NodeTurn = perClock((clock) => new NodeTurn(clock));

@@ -23,9 +23,10 @@ const turnItemsMax = 1000;
 const drainEveryMs = 10;
 
 /**
- * The FIFO queue inside `EventGate` and `KeyQueue`, for events of an operator's rule that wait behind long work. It is
- * limited in bytes, because the events that cause long work are large, and the queue of the bus limits only their
- * number.
+ * The FIFO queue inside `EventGate` and `KeyQueue`, for the events of a rule that wait behind long work. All rules of
+ * the cluster's operator share a budget of expression steps per turn of the event loop, and work beyond it continues in
+ * later turns. The queue is limited in bytes, because the events that cause long work are large, and the queue of the
+ * bus limits only their number.
  *
  * - Empty: the caller runs events directly.
  * - Blocked: `isBlocked` is true. Nothing polls, so the caller MUST call `wake` when that ends.

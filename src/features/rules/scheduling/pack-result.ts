@@ -5,8 +5,9 @@ import { packPlainInSlices } from '../../../io/codec/sliced-writer.js';
 import { ValueSnapshot } from '../../../io/codec/value-snapshot.js';
 
 /**
- * Encodes a large result of an expression in slices, and caches the bytes. Otherwise a stream, a bridge, a shared map
- * or the lane to another node would encode it without yielding.
+ * Encodes a large result of a rule's expression ahead of time, yielding to the event loop in between, and caches the
+ * bytes for that value. Otherwise a stream, a bridge, a shared map or the connection to another node would encode it in
+ * one blocking call.
  */
 export function* packResult(value: unknown): Sliced<void> {
   if (findKnownBytes(value) !== undefined || !isHeavy(value)) return;

@@ -1,3 +1,9 @@
+/**
+ * The logic of the queue in which notifications wait for a mailbox, a webhook or a chat. It batches the changes of many
+ * alarms into few messages, and retries while the server is down. A message is either an alarm change, which only the
+ * queue of a receiver (a resource that is configured to send alarms) has, or a step message, which is the text of a
+ * rule's `notify` step.
+ */
 import { hashText } from '../../../../base/hash.js';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import type { RuleMessage } from '../../api.js';
@@ -49,7 +55,7 @@ export interface StepContent {
   readonly text: string;
   readonly event?: RuleMessage;
   readonly limitKey?: string;
-  /** Identifies the step across versions of the rule, see `NotifySteps.marksOf`. */
+  /** Identifies the step across versions of the rule, in which its position may change. */
   readonly marks?: readonly string[];
 }
 
