@@ -1,3 +1,8 @@
+/**
+ * Keeps an expensive rule from blocking the event loop. Work is measured in *steps*, the cost unit of the expression
+ * evaluator, which a `WorkMeter` counts. A *turn* is one iteration of the event loop. The scheduler is used for the
+ * rules of the *operator*, that is, rules that belong to no tenant. A tenant's rule is limited by its quota instead.
+ */
 import type { CancelToken } from '../../../base/cancel.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -24,14 +29,20 @@ export interface RuleSchedulerDeps {
   readonly resumed: () => void;
 }
 
-/** Work that evaluates its expressions before it has any side effect, so that it can be repeated. */
+/**
+ * Work that evaluates its expressions before it has any side effect, so that it can be repeated. `First` and `Second`
+ * are the types of its two arguments, such as a message and the callback for its result.
+ */
 export interface Repeatable<First, Second, Result> {
   /** Fixed cost of the work besides its expressions. */
   readonly steps: number;
   readonly run: (first: First, second: Second) => Result | Promise<Result>;
 }
 
-/** The result of an attempt that ran out of steps. */
+/**
+ * The result of an attempt that ran out of steps. `unfinished` is the expression that was aborted, or `undefined` if
+ * the work has not started.
+ */
 class Paused {
   readonly unfinished: UnfinishedEvaluation | undefined;
 
@@ -94,7 +105,10 @@ export class RuleScheduler {
     return this.#sharedSteps > 0;
   }
 
-  /** True if the rule is heavy and this turn has exceeded its budget and its overdraft. */
+  /**
+   * True if the rule must postpone further work: it `isHeavy`, and this turn has used up both its budget and the extra
+   * steps that are allowed for work that cannot pause.
+   */
   get mustYield(): boolean {
     return this.isHeavy && this.turn.isOverdue;
   }

@@ -6,13 +6,18 @@ import type { RuleScheduler } from './rule-scheduler.js';
 type Output = Parameters<RuleNode['handle']>[1];
 
 /**
- * Fixed costs of an action and of a condition, besides their expressions. Without them, nested `forEach` over actions
- * without expressions would never pause.
+ * Fixed costs of an action and of a condition, in evaluator steps, besides their expressions. Without them, nested
+ * `forEach` over actions without expressions would never pause.
  */
 const actionSteps = 200;
 const conditionSteps = 50;
 
-/** Makes the steps of an operator's rule pause when the step budget of a turn is used up. */
+/**
+ * Returns a copy of a rule's flow, its tree of actions and conditions, in which each of them can pause until a later
+ * turn of the event loop. That keeps a long flow from blocking the node. `scheduler` pauses the work when the CPU
+ * budget of a turn is used up, and `meter` counts the cost of the expressions. Used only for rules that belong to no
+ * tenant.
+ */
 export function sliceFlow(flow: FlowPlan, scheduler: RuleScheduler, meter: WorkMeter): FlowPlan {
   const sliceValue = <Value>(run: (message: RuleMessage) => Value | Promise<Value>) => {
     const sliced = scheduler.makePausable<RuleMessage, undefined, Value>(meter, { steps: conditionSteps, run });

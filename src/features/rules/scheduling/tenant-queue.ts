@@ -41,19 +41,20 @@ const deliveriesPerItem = 0.5;
 const waitingQueues = new WeakMap<TenantQuota, Set<Queue>>();
 
 /**
- * Queues the plain events of one rule, in order, until its tenant has budget steps again. It implements stages 2 and 7
- * in the comment of `RunningRule`.
+ * Queues the events of a tenant's rule, in order, while the tenant has used up its CPU budget. The budget is counted in
+ * *steps* of the expression evaluator, and refills over time. A rule has such a queue on the node that receives an
+ * event and, if it is stateful, on the node that owns the event's key.
  *
  * An evaluation that exhausts the tenant's budget fails halfway, so an event starts only while the budget is well
- * filled. Events wait here and not in the bus, so that their bytes count against the tenant's memory quota.
- * Acknowledged events are refused instead, and wait at their senders.
+ * filled. Events wait here and not in the bus, so that their bytes count against the tenant's memory quota. An event
+ * whose sender waits for an acknowledgement is not queued: it is refused, and the sender retries.
  *
  * - Empty: the caller runs events directly, unless `isBusy`.
  * - Blocked: `mayRun` is false. Nothing signals that the budget has refilled, so one timer per tenant polls.
  * - Ready: the tenant's queues run one item each, round-robin, so that a flooded rule cannot starve the others.
  *
- * Unlike `KeyQueue`, it does not delay timers, because a flood would then stop all alarms. See
- * docs/decisions/0071-share-of-rules.md.
+ * Unlike `KeyQueue`, its counterpart for rules without a tenant, it does not delay the rule's timers, because a flood
+ * would then stop all alarms. See docs/decisions/0071-share-of-rules.md.
  */
 export class TenantQueue<Item> implements Queue {
   readonly #deps: TenantQueueDeps<Item>;

@@ -1,3 +1,8 @@
+/**
+ * Validates the requests with which people acknowledge or clear an alarm. An alarm is addressed by its rule and its
+ * *key*, the value of the rule's `each`, such as a device name. A request may also have the `id` of the alarm, a
+ * `note`, and `by`, the name of the person.
+ */
 import { userHeader } from '../../../cluster/access/system-names.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { ClusterError, readField } from '../../../base/errors.js';
@@ -29,8 +34,9 @@ export function inNameOfAccount(request: AlarmRequest, headers: BusEvent['header
 }
 
 /**
- * Binds a request with `scopedHeader` to the current alarm of its key. Throws `not-found` if there is none, or if the
- * alarm belongs to a tenant that the key does not name.
+ * Checks the request of a caller who is restricted to some devices. The entry point has verified only that the key
+ * names one of them, so the request is bound to the id of `alarm`, the current alarm of that key. Throws `not-found` if
+ * there is none, or if the alarm belongs to a tenant that the key does not name.
  */
 export function toCheckedRequest(request: AlarmRequest, alarm: Alarm | undefined): AlarmRequest {
   const { rule, key, id } = request;

@@ -2,7 +2,10 @@ import { topicSegment } from '../../../base/topic.js';
 import type { RuleValue } from '../api.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 
-/** Returns the state key of a message, as computed by `each`. */
+/**
+ * Returns the key under which a stateful rule keeps the state for a message, such as a device id. The rule's `each`
+ * expression has computed it.
+ */
 export const stateKeyOf: RuleValue<string> = (message) => String(message.variables?.['key']);
 
 /**

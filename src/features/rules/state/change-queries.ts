@@ -1,3 +1,9 @@
+/**
+ * A stateful rule keeps one state per *key*, such as a device. Keys are grouped into *slots*, and each slot has one
+ * *owner* node. Forwarding an event to the owner costs a replicated write, although many events change nothing, such as
+ * a normal temperature for an alarm that is not active. A *change query* is a read-only call that finds this out first.
+ * `KeyedRule` sends events through this file on their way to the owner.
+ */
 import { BytePool } from '../../../base/byte-pool.js';
 import { Pending } from '../../../base/pending.js';
 import type { Codec } from '../../../io/codec/api.js';
@@ -51,7 +57,10 @@ interface KeyQuery {
  * query fit into any frame.
  */
 const openBytesMax = 256 * 1024;
-/** When queries that found a change outnumber the others by this much, only one in `sampleEvery` events is queried. */
+/**
+ * When queries that found a change outnumber the others by this much, querying is not worth its cost, and only one in
+ * `sampleEvery` events is queried.
+ */
 const leadMax = 32;
 const sampleEvery = 16;
 /**
@@ -89,8 +98,11 @@ export class ChangeQueries {
   }
 
   /**
-   * Like `EventForwarder.add`. Use it only if no other node can ever send the event again, because nothing records that
-   * it was counted. `isServed` is true if this node serves the slot.
+   * Queries an event, or forwards it directly. For an event with an id, whose sender waits for an acknowledgement, it
+   * returns a promise that resolves when the event is complete.
+   *
+   * Use it only if no other node can ever send the event again, because nothing records that it was counted. `isServed`
+   * is true if this node owns the slot and currently serves it.
    */
   add(slot: number, taken: ForwardedEvent, isServed: boolean): Promise<void> | undefined {
     const { codec, forwarder } = this.#deps;
@@ -152,7 +164,8 @@ export class ChangeQueries {
   }
 
   async #sendAll(): Promise<void> {
-    // Wait a microtask, so that the events of one beat share a query, and the same write as their other calls.
+    // Wait a microtask, so that the events of one batch of reports share a query, and the same write as their other
+    // calls.
     await Promise.resolve();
     const unsent = this.#unsent;
     this.#unsent = new Map();

@@ -16,7 +16,10 @@ export interface DelayedOutputsDeps {
 export interface DelayedOutput {
   readonly slot: OwnedSlot;
   readonly key: string;
-  /** Identifies the step and its `forEach` item. A key has at most one delayed output per `line`. */
+  /**
+   * Identifies who the message is for: the path of the step, together with its `forEach` item. A key has at most one
+   * delayed output per `line`.
+   */
   readonly line: string;
   readonly output: KeyOutput;
   readonly record: Uint8Array;
@@ -24,14 +27,20 @@ export interface DelayedOutput {
 
 interface Waiting extends Omit<DelayedOutput, 'output'> {
   readonly id: string;
+  /** The `active` field of the alarm change. */
   readonly isActive: unknown;
+  /** When the alarm changed. */
   readonly atMs: number;
   readonly cancel: CancelTimer;
 }
 
 /**
- * Alarm messages that wait for their repeat limit or mute to end. They are stored as output records, so the next owner
- * of a key runs them too.
+ * Holds alarm notifications that may not be sent yet, because the repeat limit (`every`) of their step or a mute is in
+ * effect. The `Outbox` of the rule adds them, and runs each when its timer fires.
+ *
+ * An *output* is what a rule passes to its actions, here an alarm change such as `raised`. A *key* identifies the alarm
+ * within its rule, and a *slot* is a group of keys that one node owns. Each delayed output is also stored as a
+ * replicated record of its slot, so the next owner of the slot runs it too.
  */
 export class DelayedOutputs {
   readonly #deps: DelayedOutputsDeps;

@@ -1,3 +1,12 @@
+/**
+ * Predicts what an event would do to the state of one *key* of a stateful rule, such as one device, by running the rule
+ * on a throwaway state. `RuleState` uses that to skip the replicated write for an event that changes nothing, to refuse
+ * an event that would make a state too large, and to detect reports that arrive out of order. It is unrelated to the
+ * command `rule try`.
+ *
+ * The `reading` of a key is not a measured value. It is the position, in the order of its device's reports, of the
+ * newest report that the alarm has evaluated.
+ */
 import { ByteWriter, sameBytes } from '../../../base/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { orderHeader } from '../../devices/api/machine/report-order.js';
@@ -12,7 +21,10 @@ import { RuleMachine } from '../machine/rule-machine.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import { smallRecordBytes } from './state-capacity.js';
 
-/** The outcomes that an event can have without changing its key. */
+/**
+ * The outcomes that an event can have without changing its key. With `held`, the event matched the rule, but caused no
+ * output.
+ */
 export type UnchangedOutcome = 'filtered' | 'held' | 'throttled';
 
 /**
@@ -24,8 +36,8 @@ export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePla
 }
 
 /**
- * Compares a key with a shallow copy from before an event. It ignores `usedMs`, a reading that need not be stored, and
- * a value that no action can see.
+ * Compares the state of a key with a shallow copy from before an event. It ignores the time of the last use (`usedMs`),
+ * a value that no action can see, and a `reading` whose flag `mustStore` (index 2) is false.
  */
 export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, codec: Codec): boolean {
   for (const [name, value] of Object.entries(before)) {
@@ -39,6 +51,7 @@ export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, c
   return after.alarm?.active === true && isStoredAlike(toShown(before.cause, plan), toShown(after.cause, plan), codec);
 }
 
+/** Returns what actions can see of `cause`, the message that the alarm last evaluated. */
 function toShown(cause: RuleMessage | undefined, { showsCauseValue }: RulePlan): unknown {
   if (cause === undefined) return null;
   const { topic, value, headers, source, captures, variables, facts } = cause;
@@ -55,7 +68,10 @@ function isStoredAlike(left: unknown, right: unknown, codec: Codec): boolean {
   }
 }
 
-/** Simulates the effect of an event on a key. It updates no counters and emits no outputs. */
+/**
+ * Simulates the effect of an event on a key. It updates no counters and emits no outputs. `real` has the callbacks of
+ * the running rule: lookups are passed on to it, while outputs and failures are only counted.
+ */
 export class DryRun {
   readonly plan: RulePlan;
   readonly #machine: RuleMachine;
@@ -113,8 +129,8 @@ export class DryRun {
   }
 
   /**
-   * True if an event would change the alarm of a key, or its wait. Modifies `state`, which may be a shallow copy if the
-   * rule orders readings.
+   * True if an event would change the alarm of a key, or its progress toward being raised or cleared. Modifies `state`,
+   * which may be a shallow copy if the rule orders readings.
    */
   changesAlarm(state: KeyState, event: RuleEvent, nowMs: number): boolean {
     const { alarm, holdsMs, hits } = state;
@@ -123,8 +139,8 @@ export class DryRun {
   }
 
   /**
-   * Returns the reading of a report from the latest values, if the alarm can evaluate the report, or if the report has
-   * replaced a value that the alarm may have evaluated.
+   * Returns the `reading` of a report that was rebuilt from the latest values of a device. The result is `undefined`
+   * unless the alarm can evaluate the report, or the report has replaced a value that the alarm may have evaluated.
    */
   findReading(key: string, event: RuleEvent, nowMs: number): Reading | undefined {
     const state = new KeyState(key);
@@ -136,6 +152,7 @@ export class DryRun {
     return isReplaced ? findReading(event, nowMs) : undefined;
   }
 
+  /** Applies an event to `state`. Returns false if the evaluation failed for another reason than a missing field. */
   #attempt(state: KeyState, event: RuleEvent, nowMs: number): boolean {
     try {
       this.#machine.take(state, { ...event }, nowMs);

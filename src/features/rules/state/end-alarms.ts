@@ -9,8 +9,8 @@ import { noteAlarm } from './note-alarm.js';
 import type { RemovedDevices } from './removed-devices.js';
 
 /**
- * Work is measured in bytes of records: the size of a slice, which takes up to about 10 ms, and the fixed costs of
- * ending an alarm and of snapshotting a key.
+ * The work is split into slices, one per turn of the event loop, and is measured in bytes of records. These are the
+ * size of a slice, which takes up to about 10 ms, and the fixed costs of ending an alarm and of snapshotting a key.
  */
 const [bytesPerSlice, alarmBytes, frozenBytes] = [262_144, 1024, 128];
 
@@ -38,7 +38,10 @@ export class AlarmEnds {
   readonly isRunning = (): boolean => this.#runningCount > 0;
 
   /**
-   * Runs the first slice synchronously, and each further one in its own turn. The state of the rule may be changed or
+   * Clears the alarms that this node holds for `keyed`, the old version of the rule. `removed` maps its keys to
+   * devices, for the history. `next` is the new version, whose events are held back meanwhile.
+   *
+   * The first slice runs synchronously, and each further one in its own turn. The state of the rule may be changed or
    * erased as soon as this call returns its promise.
    */
   async run(keyed: KeyedRule | undefined, removed: RemovedDevices, next?: KeyedRule): Promise<void> {

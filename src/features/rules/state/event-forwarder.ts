@@ -10,9 +10,11 @@ import { readList, type RuleRole, writeList } from './rule-role.js';
 
 export interface ForwarderDeps {
   readonly clock: Clock;
+  /** Sends calls to the node that owns a key of this rule. */
   readonly role: RuleRole;
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
+  /** Identifies this node's clock, so that the owner can convert the times of the events to its own. */
   readonly clockId: number;
   readonly quota?: TenantQuota | undefined;
 }
@@ -48,8 +50,12 @@ interface Queue {
 }
 
 /**
- * Sends events to the owners of their keys, and batches those that arrive while a call is in flight. Each event counts
- * once, even if the owner dies.
+ * Sends the events of a stateful rule from the node that received them to the node that has their state. The state is
+ * kept per *key*, such as a device. Keys are grouped into *slots*, and each slot has one *owner* node. `KeyedRule` has
+ * one forwarder.
+ *
+ * Events that arrive while a call for their slot is in flight are batched. Each event counts once, even if the owner
+ * dies. An event has an `id` only if its sender waits for an acknowledgement, and retries after an error.
  */
 export class EventForwarder {
   readonly #deps: ForwarderDeps;

@@ -5,7 +5,14 @@ import { MissedRemovals, type MissedRemovalsDeps } from './missed-removals.js';
 
 type Current = MissedRemovalsDeps['current'];
 
-/** Makes a rule delete the keys of removed devices. `current` returns the parts of the running version of the rule. */
+/**
+ * Subscribes to the removal of devices from the directory, and makes the rule `name` delete the state that it keeps for
+ * them (their *keys*). Otherwise the alarm of a device that no longer exists would stay active. It also starts the
+ * periodic check for removals whose event was lost.
+ *
+ * `current` returns two parts of the running version of the rule: `keyed` has its state, and `removed` maps devices to
+ * keys.
+ */
 export function followRemovals(
   name: string,
   { bus, clock, logger, host }: RuleRunnerDeps,

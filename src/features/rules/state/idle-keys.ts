@@ -10,7 +10,11 @@ export interface IdleKey {
 /** Pause after a search that found few idle keys, because a search reads many records. */
 const searchEveryMs = 5000;
 
-/** Chooses the keys to evict when a rule is full: the least recently used idle keys. */
+/**
+ * Chooses what to evict when a stateful rule has reached its limit on keys or memory. A *key* is the unit for which the
+ * rule keeps state, such as one device. It is *idle* if it has no timer and no active alarm, so an eviction loses only
+ * remembered values, such as `previous`. `KeyStore` evicts the least recently used idle key first.
+ */
 export class IdleKeys {
   readonly #search: () => IdleKey[];
   readonly #forget: (idle: IdleKey) => boolean;
@@ -18,7 +22,7 @@ export class IdleKeys {
   #found: IdleKey[] = [];
   #searchedMs = -Infinity;
 
-  /** `forget` evicts a key, and returns false if the key was used since the search. */
+  /** `search` lists all idle keys. `forget` evicts a key, and returns false if the key was used since the search. */
   constructor(search: () => IdleKey[], forget: (idle: IdleKey) => boolean) {
     this.#search = search;
     this.#forget = forget;

@@ -1,3 +1,9 @@
+/**
+ * A stateful rule keeps one `KeyState` per *key*, such as a device, with its windows, timers and alarm. Keys are
+ * grouped into *slots*. *Placement*, the cluster's replicated store for small state, assigns each slot to one owner
+ * node, and stores each key as an encoded *record*. This file converts between those records and the states on which
+ * the rule works.
+ */
 import { ByteWriter, emptyBytes, sameBytes } from '../../../base/bytes.js';
 import { toLiveBytes } from '../../../base/heap-bytes.js';
 import { readKeyRecord, readRecordHead, readRecordTimes, writeKeyRecord } from '../machine/key-record.js';
@@ -19,7 +25,9 @@ import { decodedFactor, remedies, smallRecordBytes, type StateCapacity } from '.
 import { readField } from '../../../base/errors.js';
 
 export interface KeyStoreDeps {
+  /** Access to the records of the rule in placement. */
   readonly placed: RuleRole['placed'];
+  /** The slots that this node owns, by index. */
   readonly slots: ReadonlyMap<number, OwnedSlot>;
   readonly cluster: RuleCluster | undefined;
   readonly codec: Codec;
@@ -41,8 +49,8 @@ const valueHeapBytesMax = valueBytesMax * decodedFactor;
 /** Size of the buffers that encoded records share. */
 const blockBytes = 32_768;
 /**
- * The stored `usedMs` of an active alarm lags its real last use by less than this. It MUST be well below `lateMs` of
- * `MissedRemovals`.
+ * The stored time of the last event (`usedMs`) of an active alarm lags the real one by less than this. It MUST be well
+ * below `lateMs` of `MissedRemovals`, which compares that time with the removal of the device.
  */
 const alarmUseLagMs = 30_000;
 
@@ -151,7 +159,8 @@ export class KeyStore {
     const { placed, monitor } = this.#deps;
     if (!this.#mayOmitUses()) return false;
     if (state.alarm?.active !== true) return true;
-    // Write it for a watcher, which sees the last event that matched an alarm when the actions run.
+    // Someone is watching the rule live, and sees the last event that matched an alarm when the actions run. So it must
+    // be written.
     if (monitor.watchers.size > 0) return false;
     const record = placed.read(state.key);
     return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseLagMs;
@@ -209,8 +218,8 @@ export class KeyStore {
   }
 
   /**
-   * Call it before a clock step shifts all keys. An unread key from another node gets that step through `aheadOf`, and
-   * must not be shifted twice.
+   * Call it before all keys are shifted by `stepMs`, a jump of the wall clock. An unread key from another node is
+   * already corrected by the offset between the two clocks (`aheadOf`), and must not be shifted twice.
    */
   omitStep({ unread }: OwnedSlot, stepMs: number): void {
     const { placed, cluster } = this.#deps;
@@ -226,8 +235,8 @@ export class KeyStore {
   }
 
   /**
-   * Merges the records of a key from the sides of a partition. Calls `dropped` if that discards events that a side has
-   * counted.
+   * Merges the records of a key from the sides of a network partition. Calls `dropped` if that discards events that a
+   * side has counted.
    */
   merge(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
     const states = sides.map(({ value, isPartial = false }) => ({ state: this.#convert(key, value, 0), isPartial }));
@@ -309,7 +318,7 @@ export class KeyStore {
     return stored ?? emptyBytes;
   }
 
-  /** Yields the keys of a slot that a rollback restores. */
+  /** Yields the keys of a slot that are restored because the rule was rolled back to an earlier version. */
   *restoredKeysOf({ index }: OwnedSlot): Generator<string> {
     for (const table of this.#deps.cluster?.spared?.listUndone(this.#resourceId, index) ?? []) {
       for (const [key] of table.entries()) yield key;
@@ -374,6 +383,10 @@ export class KeyStore {
     return record;
   }
 
+  /**
+   * True if an event that changes only `usedMs` may go unwritten. That needs a strict rule, whose records are never
+   * merged, and one without a tenant.
+   */
   #mayOmitUses(): boolean {
     return this.#deps.placed.isStrict && this.memory === undefined;
   }
@@ -387,8 +400,8 @@ export class KeyStore {
   }
 
   /**
-   * Decodes a record, and converts it to this node's clock and this version of the rule. `slot` is undefined for a
-   * merge.
+   * Decodes a record, and converts it to this node's clock and this version of the rule. Its times are also postponed
+   * by `shiftMs`. `slot` is undefined for a merge.
    */
   #convert(key: string, record: Uint8Array, shiftMs: number, slot?: OwnedSlot): KeyState {
     const { codec, cluster } = this.#deps;
@@ -399,8 +412,8 @@ export class KeyStore {
     const usedMs = slot?.findUnwrittenUseMs(key, state.usedMs);
     if (isActive && usedMs !== undefined) state.usedMs = usedMs;
     shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
-    // A version that newly counts hits starts `within` at the last use. If that time is uncertain, the alarm clears
-    // late rather than early.
+    // If this version of the rule adds `times` to the alarm, the period `within` starts at the last event. If that time
+    // is uncertain, the alarm clears late rather than early.
     if (isActive && this.#mayOmitUses() && plan.alarm?.times !== undefined && plan.time === undefined) {
       state.hits ??= [slot !== undefined && usedMs === undefined ? toLatestUseMs(slot, state) : state.usedMs];
     }

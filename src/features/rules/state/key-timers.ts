@@ -8,7 +8,9 @@ import type { Outbox } from './outbox.js';
 export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | 'quota'> {
   readonly store: KeyStore;
   readonly outbox: Pick<Outbox, 'fill' | 'isTenantFull'>;
-  /** `scheduler` and `queue` are set only for a rule of the operator. */
+  /**
+   * `scheduler` and `queue` are set only for a rule without a tenant. `queue` has the events that wait for CPU budget.
+   */
   readonly scheduler?: RuleScheduler | undefined;
   readonly queue?: Pick<KeyQueue, 'oldestMs'> | undefined;
   isPaused(): boolean;
@@ -18,10 +20,20 @@ export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | '
 
 /** Delay of a slot's timers after the slot starts serving, so that events that were waiting for it run first. */
 export const quietMs = 100;
-/** Timers that have waited this long for budget steps run anyway, until one of them has long work. */
+/**
+ * Timers that have waited this long for budget steps run anyway, until one of them is expensive enough to draw on the
+ * budget that all rules share.
+ */
 const yieldMsMax = 100;
 
-/** Fires the timers of the keys of a rule. */
+/**
+ * Fires the timers of a stateful rule, such as the end of a window or the time after which a device counts as silent.
+ * Each timer belongs to a *key*, the unit for which the rule keeps state, and keys are owned by a node in groups called
+ * *slots*. `RuleState` calls `fireDue` at `nextMs`.
+ *
+ * A due timer is postponed while its slot is not being served, while the outbox of pending actions is half full, or
+ * while the CPU budget, counted in *steps* of the expression evaluator, is used up.
+ */
 export class KeyTimers {
   readonly #deps: KeyTimersDeps;
   /** Since when a timer has been waiting for budget steps, or `Infinity` if none is. */
@@ -34,8 +46,8 @@ export class KeyTimers {
   }
 
   /**
-   * When to call `fireDue`. It is `Infinity` after a call that used up its byte limit, because `NodeTurn.readDue` then
-   * makes the next call.
+   * When to call `fireDue`, or `Infinity` if no timer can fire. It is also `Infinity` after a call that used up its
+   * byte limit, because `NodeTurn.readDue` then makes the next call.
    */
   get nextMs(): number {
     return this.#isBehind ? Infinity : this.#findDueMs();
@@ -56,6 +68,10 @@ export class KeyTimers {
     return bytes;
   }
 
+  /**
+   * Fires or postpones the timer of a key. If `mayYield` is false, it does not wait for the budget that the rules of
+   * the node share.
+   */
   #wakeKey(key: string, nowMs: number, mayYield: boolean): void {
     const { store, placed, slots, scheduler } = this.#deps;
     const slot = slots.get(placed.slotOf(key));
