@@ -1,3 +1,12 @@
+/**
+ * A stateful rule keeps one state per *key*, the result of its `each` expression, such as a device. An event can arrive
+ * at any node, and must reach the one node that has the state of its key. Keys are grouped into *slots*, and
+ * *placement*, the cluster's replicated store for small state, assigns each slot to an *owner* node. A *role* is one
+ * named set of keys in placement, here those of one rule.
+ *
+ * An event has an id if its sender waits for an acknowledgement, and is otherwise called *plain*. A rule of the
+ * *operator* is one that belongs to no tenant. *Steps* are the unit of the CPU budget for expressions.
+ */
 import { must } from '../../../base/assert.js';
 import { after } from '../../../base/clock.js';
 import { ClusterError, readField, withoutCode } from '../../../base/errors.js';
@@ -36,13 +45,16 @@ import { SeenIds } from './seen-ids.js';
 
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & {
   /**
-   * Adds missing device attributes to a forwarded event, or returns `undefined` if they must be read first. See
-   * `RuleAttributes.completeForwarded`.
+   * Adds missing device attributes to a forwarded event. Returns `undefined` if they must be read first. An event with
+   * an id is then retried by its sender, and any other is passed to `take` again later.
    */
   readonly complete?: (taken: ForwardedEvent) => RuleEvent | undefined;
   /** True while events that the rule has accepted wait for their device attributes. */
   readonly holdsTaken?: () => boolean;
-  /** Returns when an event entered the backlog of the rule, or `undefined` if it did not. */
+  /**
+   * Returns when an event entered the backlog, the stream in which reports wait while the rule is stuck, or `undefined`
+   * if it did not.
+   */
   readonly findTimeMs?: (id: string) => number | undefined;
 };
 
@@ -66,6 +78,10 @@ export interface FrozenSlot {
 const slotIdsMax = 2048;
 const singleIdsMax = 65_536;
 
+/**
+ * The body of a call to the owner of a key. A `clear` with `removalTopic` means that the device of the key was removed.
+ * `latest` fetches the stored values of the rule's `latest` joins.
+ */
 type OwnerRequest =
   | readonly ['events', clockId: number, events: Uint8Array]
   | readonly ['acknowledge' | 'clear', AlarmRequest, removalTopic?: string]
@@ -204,7 +220,7 @@ export class KeyedRule {
     return undefined;
   }
 
-  /** Stores the latest value of a topic. Throws `too-large`. */
+  /** Stores the latest value of a topic, for a `latest` join of the rule. Throws `too-large`. */
   takeLatest(topic: string, value: unknown, order?: ReportOrder): void {
     const { latest } = this.#deps.joins();
     if (latest === undefined || latest.hasNewer(topic, order)) return;
@@ -363,6 +379,10 @@ export class KeyedRule {
     return new TenantQueue({ ...this.#deps, quota, mayRun, run });
   }
 
+  /**
+   * Sends an event to the owner of slot `index`. With `mayQuery`, a read-only query may first check whether it changes
+   * anything. `isServed` is true if that owner is this node.
+   */
   #forward(index: number, taken: ForwardedEvent, mayQuery: boolean, isServed: boolean): Promise<void> | undefined {
     const refusal = isServed ? this.#findEarlyRefusal(index, taken) : undefined;
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -409,6 +429,10 @@ export class KeyedRule {
     );
   }
 
+  /**
+   * Serves a call as the owner. If a report may be out of order, the call first waits for the latest values of its
+   * device (`recall`), and later calls for the slot wait behind it.
+   */
   #handle({ key, slot: index, body }: OwnedCall): CallResult | Promise<CallResult> {
     const { codec } = this.#deps;
     const { state } = this;
@@ -522,7 +546,11 @@ export class KeyedRule {
     return complete === undefined ? taken.event : complete(taken);
   }
 
-  /** Runs the queued events of a key before an event with an id. Returns the reason if that event must be refused. */
+  /**
+   * Runs the queued events of a key before an event with an id. Returns the reason if that event must be refused.
+   * `isFirst` is true until the call has accepted an event with an id. `fillMax` is the fill ratio of the outbox from
+   * which the event is refused.
+   */
   #prepareReport(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
     const { quota, scheduler } = this.#deps;
     // If events of the key remain after this, the rule must yield, and so refuses the event.

@@ -16,11 +16,14 @@ interface Latest {
   readonly value: unknown;
   /** The encoded value, stored instead of `value` if the heap has no capacity for that. */
   readonly record: Uint8Array | undefined;
-  /** True if the value is a report with only the changed fields, see `isPartialReport`. */
+  /** True if the value is a device report with only the changed fields, which an earlier value can complete. */
   readonly isPartial: boolean;
-  /** Estimated memory of the entry, see `toBytes`. */
+  /** Estimated memory of the value and of its record. */
   readonly bytes: number;
-  /** The order of the report. Set only if this node has received the report itself. */
+  /**
+   * The position of the report in the order of its device's reports. Set only if this node has received the report
+   * itself.
+   */
   readonly order: ReportOrder | undefined;
 }
 
@@ -35,8 +38,12 @@ export interface UnreadLatest {
 }
 
 /**
- * The latest value of each topic of `with: latest`. Every node of the rule subscribes to the topics, and has all
- * values. They are also stored as records, for nodes that start later.
+ * The last value of each topic that a rule joins through `with: latest`, so that an expression can read, say, the
+ * outdoor temperature while it handles another event. Every node that runs the rule subscribes to those topics, and has
+ * all values.
+ *
+ * For nodes that start later, each value is also stored as an encoded, replicated *record*. A record belongs to a
+ * *slot*, a part of the rule's state that one node owns and writes.
  */
 export class LatestValues {
   readonly #codec: Codec;
@@ -141,6 +148,7 @@ export class LatestValues {
     return oldest;
   }
 
+  /** Returns the write that stores the current value of a topic, or that deletes its record if it has none. */
   toChange(topic: string): SlotChange {
     const { value, record } = this.#find(topic) ?? {};
     return { key: latestMark + topic, value: value === undefined ? record : writeList(this.#codec, [value]) };

@@ -9,11 +9,17 @@ export interface MissedRemovalsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly findRemovals: FindRemovals;
-  /** Returns the parts of the running version of the rule. */
+  /**
+   * Returns two parts of the running version of the rule: `keyed` has its state, and `removed` maps its keys to
+   * devices.
+   */
   readonly current: () => { readonly keyed: KeyedRule | undefined; readonly removed: RemovedDevices };
 }
 
-/** A device with an active alarm, and the last use of its key before the directory was queried. */
+/**
+ * A device with an active alarm. `key` identifies the alarm within the rule, and `usedMs` is the time of its last event
+ * before the directory was queried.
+ */
 interface Candidate extends RemovedDevice {
   readonly key: string;
   readonly usedMs: number;
@@ -31,12 +37,14 @@ const alarmsMax = 500;
 const lateMs = 60_000;
 
 /**
- * Clears the alarms of removed devices whose removal event was lost with a node. The owner of each active alarm
- * periodically checks the directory for a removal of its device.
+ * Clears the alarms of removed devices whose removal event was lost with a node, because they would otherwise stay
+ * active forever. Each node periodically checks the device directory for removals, for the active alarms whose state it
+ * owns. `followRemovals` starts one instance per rule.
  */
 export class MissedRemovals {
   readonly stop: CancelTimer;
   readonly #deps: MissedRemovalsDeps;
+  /** The next round continues after this key. An empty string starts from the beginning. */
   #afterKey = '';
   #isRunning = false;
 

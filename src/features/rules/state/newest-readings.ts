@@ -7,6 +7,7 @@ import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { OwnedSlot } from './owned-slot.js';
 
 interface Entry {
+  /** Identifies the period in which this node owns the slot. An entry from an earlier period is ignored. */
   readonly ownership: symbol;
   reading: Reading | undefined;
   /** True if no earlier owner of the key has evaluated a newer reading. */
@@ -18,8 +19,12 @@ const tenantEntriesMax = 20_000;
 const ofTenants = new WeakMap<TenantQuota, BoundedMap<string, Entry>>();
 
 /**
- * Caches the `reading` of each key, because a report that changes nothing else is not written. After a takeover or an
- * eviction, the missing reading can be recovered from the latest values of the device.
+ * Keeps a device report that arrives out of order from changing an alarm, without a write for every report. The
+ * `reading` of a *key*, such as a device, is the position of the newest report that its alarm has evaluated. A report
+ * that changes nothing else is not written, so `RuleState` caches that position here.
+ *
+ * Keys are owned by a node in groups called *slots*. After this node takes over a slot, or evicts an entry, the missing
+ * reading can be recovered from the latest values of the device.
  */
 export class NewestReadings {
   readonly #entries: BoundedMap<string, Entry>;
@@ -31,6 +36,7 @@ export class NewestReadings {
     if (quota !== undefined) ofTenants.set(quota, this.#entries);
   }
 
+  /** True if the cached reading is known to be at least as new as any that an earlier owner has evaluated. */
   isNewest(slot: OwnedSlot, key: string): boolean {
     return this.#find(slot, key)?.isNewest === true;
   }
@@ -41,7 +47,12 @@ export class NewestReadings {
     if (entry !== undefined) state.reading = entry.reading;
   }
 
-  /** Caches the reading of a state that went through `restore` and has processed an event. */
+  /**
+   * Caches the reading of a state that went through `restore` and has processed an event.
+   *
+   * `reading[2]` is true if the key's record stores the reading, which then needs no new entry. `reading[1]` is the
+   * order of the report, with its arrival time and, if it has one, its own timestamp.
+   */
   note(slot: OwnedSlot, { key, reading }: KeyState): void {
     const known = this.#find(slot, key);
     if (known === undefined && (reading === undefined || reading[2])) return;

@@ -7,8 +7,8 @@ import { OutputTracker } from '../output-tracker.js';
 import type { RemovedDevices } from './removed-devices.js';
 
 /**
- * Records an alarm change in the history, independently of the actions of its rule. `cause` is the event that the alarm
- * evaluated.
+ * Records an alarm change in the history, independently of the actions of its rule. `notes` writes the history,
+ * `devices` finds the device that the alarm is about, and `cause` is the event that the alarm evaluated.
  */
 export function noteAlarm(
   notes: HistoryNotes,
@@ -17,7 +17,8 @@ export function noteAlarm(
   cause: RuleMessage | undefined,
 ): void {
   const { rule, key, severity, raisedMs, atMs, by, note, escalation, reason } = alarm;
-  // A raise during a mute is already recorded when the end of the mute announces it.
+  // An alarm that was raised during a mute is announced as `raised` again when the mute ends. Its raise is already
+  // recorded, so that is recorded as `unmuted`.
   const change = alarm.change === 'raised' && atMs > raisedMs ? 'unmuted' : alarm.change;
   // A reminder changes nothing, so it is not recorded.
   if (!notes.isOn || change === 'repeated') return;

@@ -23,11 +23,14 @@ export interface OutboxDeps {
   /** The quota of the tenant, if the rule has one. Outputs and timers wait while it is low. */
   readonly quota?: TenantQuota | undefined;
   /**
-   * True if an HTTP request of the rule is waiting for a permit, see `TenantRequests.hasWaiting`. Further outputs then
-   * wait in the outbox, where they use far less memory than as running actions.
+   * True if an HTTP request of the rule is waiting because of its tenant's limit on concurrent requests. Further
+   * outputs then wait in the outbox, where they use far less memory than as running actions.
    */
   readonly hasWaitingRequest?: (() => boolean) | undefined;
-  /** The scheduler of an operator's rule. Outputs wait while an earlier one is paused. */
+  /**
+   * Set for a rule without a tenant: it pauses expensive work until a later turn of the event loop. Outputs wait while
+   * an earlier one is paused.
+   */
   readonly outputScheduler?: RuleScheduler | undefined;
   readonly concurrencyMax: number;
   /** Runs the actions for an output. Never throws or rejects. */
@@ -42,12 +45,15 @@ export interface OutboxDeps {
   added(): void;
 }
 
-/** The record of an output. For a delayed output, `alarm` is the real change, see `mutedReminder`. */
+/**
+ * The record of an output. `number` is its sequence number in the slot. In the record of a delayed output, `output` is
+ * disguised by `mutedReminder`, and `alarm` is the real alarm change.
+ */
 type StoredOutput = readonly [key: string, number: number, output: KeyOutput, alarm?: unknown];
 
 /**
- * Fields that disguise a delayed output. Release 98126cf8 does not know delayed outputs, and would run all actions
- * again. For a change with these fields it runs none, and writes no history.
+ * Fields that disguise a delayed output as the reminder of a muted alarm. An earlier release does not know delayed
+ * outputs, and would run all actions again. For a change with these fields it runs none, and writes no history.
  */
 const mutedReminder = { change: 'repeated', muted: { id: '', untilMs: 0 } };
 
@@ -78,24 +84,26 @@ const pendingMax = 100_000;
 const pendingBytesMax = 128 * 1024 * 1024;
 
 /**
- * The transactional outbox of a rule. This is stage 8 in the comment of `RunningRule`.
+ * The transactional outbox of a stateful rule, between a change of its state and its actions. An *output* is what the
+ * rule passes to its actions, such as a raised alarm or a closed window. It belongs to a *key*, such as a device, and a
+ * *slot* is a group of keys that one node owns. `RuleState` adds the outputs and writes the slots.
  *
  * A node can die between raising an alarm and sending its mail. An output is therefore stored as a record in the same
- * write as the change that caused it, and stays until its actions have completed. The next owner of the *slot*, a group
- * of keys that move together, runs the records that it finds. Actions thus run at least once, always with the same id.
- * An output is:
+ * write as the change that caused it, and stays until its actions have completed. The next owner of the slot runs the
+ * records that it finds. Actions thus run at least once, always with the same id. An output is:
  *
  * 1. Unconfirmed (`add`, `adopt`): the write of its slot is not confirmed. No action runs for a change that could still
  *    be lost.
- * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and budget steps. Beyond
+ * 2. Queued (`confirmed`): it waits in order for `concurrencyMax`, memory and CPU budget. Beyond
  *    `capacity.decodedBytes` it waits encoded.
  * 3. Running (`#begin`): its actions run. With replication it then waits until their targets have stored what they
  *    sent.
  * 4. Ended (`#finish`): it waits until the earlier outputs of its key have ended too.
  * 5. Finished: it no longer counts against the capacity, and the second `sweep` from now deletes its record.
  *
- * A message that `every` holds back (`delay`) waits in `delayed`, and enters state 1 when it is due. When a slot leaves
- * this node (`released`), its outputs are dropped from memory, and their records stay for the next owner.
+ * A notification that its repeat limit (`every`) holds back (`delay`) waits in `delayed`, and enters state 1 when it is
+ * due. When a slot leaves this node (`released`), its outputs are dropped from memory, and their records stay for the
+ * next owner.
  */
 export class Outbox {
   readonly delayed: DelayedOutputs;
@@ -153,7 +161,8 @@ export class Outbox {
   isTenantFull(fillMax: number): boolean {
     const outputs = this.#deps.quota?.outputs;
     if (outputs === undefined) return false;
-    // The event with the most hops must always fit, see `findFillMax`.
+    // `fillMax` exceeds 1 for an event that has already passed other rules. Such an event must fit, or full rules that
+    // feed each other would deadlock.
     if (fillMax > 1) return outputs.fill >= fillMax;
     return outputs.bytes + Math.max(1 / fillMax - 1, reserveFactorMin) * this.#bytes >= outputs.bytesMax;
   }

@@ -2,13 +2,21 @@ import { toHeapBytes } from '../../../base/heap-bytes.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { OwnedSlot } from './owned-slot.js';
 
-/** The active alarms of one rule on one node. */
+/**
+ * One page of the active alarms of one rule on one node. The alarms of a rule are spread over the nodes in *slots*,
+ * groups of keys that each have one owner, so a list for the whole cluster merges the pages of all nodes.
+ */
 export interface OwnAlarms {
   readonly rule: string;
   readonly alarms: readonly Alarm[];
+  /** Total number of slots of the rule, on all nodes. */
   readonly slots: number;
   /** The slots that this node serves, each with the number of its active alarms. */
   readonly served: readonly (readonly [slot: number, count: number])[];
+  /**
+   * True if alarms may be missing, because reports still wait in the rule's backlog or the data of a slot is
+   * incomplete.
+   */
   readonly partial: boolean;
   /** True if the page was truncated because of its size. Its last alarm only indicates that another page follows. */
   readonly isCut?: true;

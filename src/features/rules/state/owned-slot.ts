@@ -6,7 +6,7 @@ import type { SlotChange } from './rule-role.js';
 import type { SeenIds } from './seen-ids.js';
 import { UnconfirmedKeys } from './unconfirmed-keys.js';
 
-/** An output in the outbox that is not finished. */
+/** An output, such as a raised alarm, that is in the rule's outbox because its actions have not finished. */
 export interface PendingOutput extends Live<PendingOutput> {
   readonly slot: OwnedSlot;
   readonly key: string;
@@ -30,19 +30,26 @@ export interface PendingOutput extends Live<PendingOutput> {
 }
 
 /**
- * The in-memory state of one slot of a rule, for one uninterrupted period of ownership by this node. A node has
- * thousands, and most are empty.
+ * What this node keeps in memory for one slot of a stateful rule, during one uninterrupted period of ownership. The
+ * rule has one state per *key*, such as a device, and a *slot* is a group of keys that moves between nodes as a whole.
+ * The states themselves are stored as replicated *records*.
+ *
+ * `KeyedRule` creates the object when the slot arrives, and `RuleState`, `KeyStore` and `Outbox` share its fields. A
+ * node has thousands, and most are empty.
  */
 export class OwnedSlot {
   readonly index: number;
   /** Identifies this period of ownership without keeping the slot object in memory. */
   readonly ownership: symbol = Symbol('ownership');
   /**
-   * The last call that is waiting for latest values, or behind such a call. Later calls wait for it, to stay in order.
-   * It never rejects.
+   * The last call that waits for the latest values of a device, or behind such a call. Later calls wait for it, to stay
+   * in order. It never rejects.
    */
   lastCall: Promise<unknown> | undefined = undefined;
-  /** The loading state. `new`: the records have not been read yet. `stale`: the keys must be read again. */
+  /**
+   * The loading state. `new`: the records have not been read yet. `stale`: the keys must be read again. `loaded`: the
+   * slot accepts events. `released`: this node no longer owns it.
+   */
   phase: 'new' | 'stale' | 'loaded' | 'released' = 'new';
   /** Time by which the next load shifts the timers of the slot. */
   shiftMs: number = 0;
@@ -56,6 +63,7 @@ export class OwnedSlot {
   /** When this node started loading the slot. It knows the last use of every key that had an event since. */
   ownedMs: number = 0;
   keyCount: number = 0;
+  /** The `number` of the next output. */
   outputCount: number = 0;
   /** The keys that have changed since the last write. All other keys exist only as records. */
   changed: Map<string, KeyState> = new Map();
@@ -66,11 +74,11 @@ export class OwnedSlot {
    */
   readonly usedMs: SmallMap<string, number> = new SmallMap();
   /**
-   * Like `usedMs`, for change queries. It is separate because an event never counts before the last use of its key, and
-   * a query must not move the time of an event.
+   * Like `usedMs`, for events that a read-only change query has found to change nothing. It is separate because the
+   * time of an event is rounded up to the last use of its key, and a query must not move that time.
    */
   readonly queriedMs: SmallMap<string, number> = new SmallMap();
-  /** Changes to other records than keys, for the next write. */
+  /** Changes for the next write to records that are not the state of a key: outputs, latest values and event ids. */
   changes: SlotChange[] = [];
   /** Outputs that may run once the next write is confirmed. */
   unconfirmed: PendingOutput[] = [];

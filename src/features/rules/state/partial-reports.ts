@@ -1,3 +1,8 @@
+/**
+ * Merges device reports for the `latest` joins of a rule. A device may report only the fields that have changed, and a
+ * rule that reads the last report must still see the others. A report has `properties`, and may have `quality`, a map
+ * from the path of a property to its quality.
+ */
 import { hasFields, mergeByPath } from '../../../base/value-paths.js';
 
 type Fields = Readonly<Record<string, unknown>>;

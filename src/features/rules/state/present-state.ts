@@ -1,3 +1,8 @@
+/**
+ * Lets a new or restarted rule notice conditions that already hold, such as a device that was offline before the rule
+ * started. A *key* is the unit for which the rule keeps state, such as a device, and a *slot* is a group of keys that
+ * one node owns. A *join* is a value that the rule reads through `with`.
+ */
 import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
 import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
@@ -30,11 +35,13 @@ export interface PresentStateDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly monitor: RuleMonitor;
+  /** Yields the topics that match some patterns, and whose current value the cluster may know. */
   readonly eachPresent: NonNullable<RuleHost['eachPresent']>;
   readonly readReports: RuleHost['readReports'];
   readonly rule: CompiledRule;
   readonly keyed: KeyedRule;
   readonly latest: LatestValues | undefined;
+  /** The device attributes, such as labels and settings, if the rule reads them. */
   readonly facts: RuleAttributes | undefined;
   readonly uptime: Uptime | undefined;
 }
@@ -247,8 +254,9 @@ export class PresentState {
   }
 
   /**
-   * False if the key of a topic needs no backfill. Most keys follow from the topic alone, which avoids reading the
-   * values for keys that have a state or another owner.
+   * False if the key of a topic needs no backfill. `bare` is a message with that topic and no value, and `sinceMs` is
+   * when its state began. Most keys follow from the topic alone, which avoids reading the values for keys that have a
+   * state or another owner.
    */
   #mayNeed(bare: RuleMessage, sinceMs: number | undefined): boolean {
     const { rule, keyed } = this.#deps;
@@ -256,6 +264,10 @@ export class PresentState {
     return key === undefined || (isStateKey(key) && keyed.state.needsBackfill(key, sinceMs));
   }
 
+  /**
+   * Passes `parts`, the past events that make up the value of a topic, newest first, to the alarm. `mayBegin` returns
+   * false for a key that must be skipped.
+   */
   async #evaluate(
     bare: RuleMessage,
     parts: readonly PresentEvent[],
@@ -295,6 +307,7 @@ export class PresentState {
   }
 }
 
+/** True if the cluster keeps a current value for topics of this pattern. */
 function hasPresent(pattern: string): boolean {
   return /^\/?(?:device|device-state|mqtt)\//.test(pattern);
 }

@@ -31,8 +31,13 @@ export interface RemovedDevice {
 }
 
 /**
- * Maps between devices and the keys of a rule with an alarm, mainly to find the keys of a device that was removed from
- * the directory.
+ * Maps between devices and the keys of a rule with an alarm. A *key* is the result of the rule's `each` expression,
+ * such as `b1` or `boiler/b1`, and has at most one alarm. Since `each` is arbitrary, the key of a device is found by
+ * evaluating it on a synthetic event.
+ *
+ * The main use is to clear the alarms of a device that was removed from the directory. The mapping also names the
+ * device of an alarm for mutes, permissions and the history. Despite its name, the class stores no list of removed
+ * devices.
  */
 export class RemovedDevices {
   /** Topic patterns of the removals that are relevant to the rule. */

@@ -1,6 +1,7 @@
 /**
- * Name prefixes of the placement roles of this feature, by what they store. The removal of a tenant finds only roles
- * with these prefixes.
+ * Name prefixes of the placement roles of rules, grouped by what they store. A *role* is one named set of keys in
+ * placement, the cluster's replicated store for small state, such as `rule/overheat`. When a tenant is removed, only
+ * its roles with these prefixes are found.
  */
 export const rolePrefixes = {
   'states of rules': [

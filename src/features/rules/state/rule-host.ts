@@ -1,3 +1,8 @@
+/**
+ * The interfaces through which a rule uses the rest of its node: the cluster, the device directory, tables and maps.
+ * Most members are optional, so that a rule also runs without a node, as in a dry run. A *cluster-wide* name includes
+ * the tenant, if there is one.
+ */
 import type { DeviceInfo } from '../../devices/api.js';
 import type { OrderedValues } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
@@ -16,7 +21,7 @@ import type { ChangeQueryResult } from './change-queries.js';
 import type { Uptime } from '../../devices/api/uptime.js';
 import type { RetainedRecords } from '../../../state/placement/api/retained-records.js';
 
-/** The services that a node provides to rules with state or with `with`. */
+/** The services that a node provides to rules that have state, or that join other data through `with`. */
 export interface RuleHost {
   readonly codec: Codec;
   /** Heap limit of the process, from which `heapToCapacity` derives the memory limits of a rule. */
@@ -48,7 +53,7 @@ export interface RuleHost {
   readonly devices?: DeviceFeed;
   /** Finds the model of a product by its cluster-wide name, for the titles and units in the reason of an alarm. */
   readonly findModel?: FindModel | undefined;
-  /** Records alarm changes in the history. If undefined, they are not recorded. */
+  /** Writes alarm changes to the device history. If undefined, they are not recorded. */
   readonly notes?: HistoryNotes;
   /** Writes to the log of a device. `device` is the cluster-wide name. */
   readonly logAtDevice?: (device: string, text: string) => void;
@@ -104,9 +109,12 @@ export type FindRemovals = (
   devices: readonly { readonly product: string; readonly id: string }[],
 ) => Promise<readonly (number | undefined)[]>;
 
-/** The interface to the other nodes that run rules. */
+/**
+ * The interface to the other nodes that run rules. A rule keeps one state per *key*, such as a device. Keys are grouped
+ * into *slots*, and `placement` assigns each slot to an owner node and replicates its records.
+ */
 export interface RuleCluster {
-  /** Records that are retained for a rollback. Undefined without a data directory. */
+  /** The states of earlier versions of rules, which are retained for a rollback. Undefined without a data directory. */
   readonly spared?: RetainedRecords | undefined;
   readonly placement: Pick<Placement, 'join' | 'call'>;
   /** Number of slots of each rule. */
@@ -115,7 +123,10 @@ export interface RuleCluster {
   readonly clockId: number;
   /** Returns how many milliseconds this node's clock is ahead of another clock, or 0 if that is unknown. */
   aheadOf(clockId: number): number;
-  /** True while a node with rules runs a release that does not support held events. */
+  /**
+   * True while a node with rules runs an earlier release, which cannot read events that are held for reordering, or
+   * delayed outputs.
+   */
   hasOldNodes?(): boolean;
   /** Sends and serves change queries. If undefined, every event is forwarded to the owner of its key. */
   readonly questions?: RuleQueries;
@@ -123,7 +134,10 @@ export interface RuleCluster {
   readonly mutes?: Pick<MuteTable, 'finderFor'>;
 }
 
-/** The transport of change queries, with which the nodes of a rule check whether events would change any state. */
+/**
+ * The transport of change queries. With such a query, a node checks at the owner of a key whether events would change
+ * its state, before it forwards them. `role` is the name of the rule in placement.
+ */
 export interface RuleQueries {
   serve(role: string, respond: (events: Uint8Array) => ChangeQueryResult): Unlisten;
   /** Returns `undefined` if the key has no owner, or its owner runs an earlier release. */

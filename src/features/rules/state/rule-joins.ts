@@ -3,11 +3,16 @@ import type { JoinPlan } from '../fields/read-joins.js';
 import type { LatestValues } from './latest-values.js';
 import type { RuleHost, RuleTable } from './rule-host.js';
 
-/** The tables, maps and latest values that a rule joins through `with`. */
+/**
+ * The data that a rule looks up for each event, as listed in its `with` field: rows of CSV tables, entries of shared
+ * maps, and the latest values of other topics. Each such *join* computes a lookup key from the event, and provides the
+ * result to the rule's expressions as a variable.
+ */
 export class RuleJoins {
   readonly latest: LatestValues | undefined;
   readonly #sources: { readonly plan: JoinPlan; readonly get: (key: string) => unknown }[] = [];
   readonly #opened: { close(): void }[] = [];
+  /** The table whose row keys are the `watchedKeys`. */
   #watched: RuleTable | undefined;
 
   constructor(latest: LatestValues | undefined) {
