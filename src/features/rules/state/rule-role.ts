@@ -1,10 +1,19 @@
+/**
+ * How a stateful rule uses *placement*, the cluster's replicated store for small state. A *role* is one named set of
+ * records in it, and is divided into *slots* that each have one owner node. The state of each key of the rule, such as
+ * a device, is a record under that key. The rule's other records are distinguished by a control character at the start
+ * of their key.
+ */
 import { ClusterError } from '../../../base/errors.js';
 import { isWellFormed } from '../../../base/text.js';
 import { recordVersion } from '../machine/key-record.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeyCall, PlacedRole, PlacementRole } from '../../../state/placement/api.js';
 
-/** The subset of placement that a rule uses. */
+/**
+ * The subset of placement that a rule uses: `placed` for the slots on this node, and `call` to reach the owner of a
+ * key.
+ */
 export interface RuleRole {
   readonly placed: Pick<
     PlacedRole,

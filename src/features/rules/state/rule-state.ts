@@ -1,3 +1,16 @@
+/**
+ * Runs a stateful rule on the node that owns its state. The terms of this file:
+ *
+ * - A *key* is the unit for which the rule keeps state, such as a device. A *slot* is a group of keys with one owner
+ *   node. *Placement* assigns the slots and replicates their records.
+ * - An *output* is what the rule passes to its actions, such as a raised alarm.
+ * - A *reading* is the position of a report in the order of its device's reports. It keeps an older report from undoing
+ *   a newer one.
+ * - A *change query* is a read-only check of whether an event would change its key. If not, the event needs no write.
+ * - The *backlog* is a stream in which acknowledged reports wait while the rule is stuck.
+ * - A *backfill* (`PresentState`) feeds a rule that has just started with conditions that already hold.
+ * - A *turn* is one iteration of the event loop, and *steps* are the unit of its CPU budget.
+ */
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import { must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
@@ -37,10 +50,15 @@ export interface RuleStateDeps
     Pick<RuleHost, 'openUptime'>,
     Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputScheduler' | 'isHeld' | 'hasWaitingRequest'> {
   readonly clock: Clock;
-  /** `scheduler` and `queue` are set only for a rule of the operator. */
+  /**
+   * `scheduler` and `queue` are set only for a rule without a tenant. `queue` has the events that wait for CPU budget.
+   */
   readonly scheduler?: RuleScheduler | undefined;
   readonly queue?: Pick<KeyQueue, 'has' | 'oldestMs'> | undefined;
-  /** Like `RuleHost.readReports`, but by topic. Resolves with `undefined` if the directory is unreachable. */
+  /**
+   * Returns the reports that make up the latest values of the device of a topic, newest first. Resolves with
+   * `undefined` if the directory is unreachable.
+   */
   readonly readReports?: ((topic: string) => Promise<readonly PresentEvent[] | undefined>) | undefined;
   /** Checks whether an event belongs to a key. A device can have several keys, such as one per channel. */
   readonly isOfKey?: (event: RuleEvent, key: string) => boolean;
@@ -107,7 +125,7 @@ export class RuleState {
   #isCommitScheduled = false;
   /** When the current pause began, or `undefined` if the rule is not paused. */
   #pausedMs: number | undefined;
-  /** The output of the event that is being processed, for watchers. */
+  /** The output of the event that is being processed, for people who watch the rule live. */
   #lastOutput: KeyOutput | undefined;
 
   constructor(deps: RuleStateDeps, plan: RulePlan) {
@@ -388,8 +406,9 @@ export class RuleState {
   }
 
   /**
-   * Delays an output, see `Outbox.delay`. If the key has moved, its next owner reruns the original output. While the
-   * cluster has a node of release 23bcc59, the output is dropped, because that node would run all actions for its
+   * Stores an output now, and runs it after `waitMs`. `line` identifies the step and its `forEach` item, for which a
+   * key has at most one delayed output. If the key has moved, its next owner reruns the original output. While the
+   * cluster has a node of an earlier release, the output is dropped, because that node would run all actions for its
    * record.
    */
   delay(key: string, line: string, output: KeyOutput, waitMs: number): void {
@@ -445,8 +464,8 @@ export class RuleState {
   }
 
   /**
-   * Releases held events to their windows before a handover, if a node of an earlier release could get the slot. That
-   * node would not see them.
+   * Adds the events that are held for reordering to their windows before a handover, if a node of an earlier release
+   * could get the slot. That node would not see them.
    */
   releaseHeld(slot: OwnedSlot): void {
     const { store } = this;
@@ -643,6 +662,10 @@ export class RuleState {
     slot?.changes.push({ key, value: undefined });
   };
 
+  /**
+   * Starts the timers of keys that need one without any event: those that a joined table lists, or the single key of a
+   * scheduled rule.
+   */
   #watch(slot: OwnedSlot, nowMs: number): void {
     const { store } = this;
     const { placed, monitor } = this.#deps;
@@ -686,6 +709,7 @@ export class RuleState {
     });
   }
 
+  /** Shifts all times after a jump of the wall clock, so that the remaining durations stay the same. */
   #followClock(): void {
     const stepMs = this.time.adjust();
     if (stepMs === 0) return;
@@ -723,8 +747,8 @@ export class RuleState {
 }
 
 /**
- * True if `later` is a later report of the same connection. It is still on its way to the rule, so it must not hide the
- * earlier one.
+ * True if `later` is a later report of the same connection: index 0 of an order is the connection, and index 1 the
+ * arrival on it. Such a report is still on its way to the rule, so it must not hide the earlier one.
  */
 function follows(later: ReportOrder | undefined, first: ReportOrder | undefined): boolean {
   return later !== undefined && later[0] === first?.[0] && later[1] > first[1];

@@ -10,7 +10,7 @@ const retentionMs = 600_000;
 /** Memory overhead of an id or a batch, besides its characters. */
 const idBytes = 80;
 
-/** The ids of one call. */
+/** The ids of the events that arrived in one call. They are stored as one record. */
 interface Batch {
   readonly number: number;
   readonly atMs: number;
@@ -18,8 +18,9 @@ interface Batch {
 }
 
 /**
- * The ids of a slot's recent acknowledged events, for deduplication. They are stored as records, in the same write as
- * the effects of their events.
+ * Remembers the ids of the events that a stateful rule has recently processed, so that an event whose sender retries it
+ * counts only once. There is one instance per *slot*, a group of the rule's keys that one node owns. The ids are stored
+ * as replicated records, in the same write as the effects of their events, so the next owner of the slot has them too.
  */
 export class SeenIds {
   /** The number of the batch of each id. */
@@ -68,7 +69,10 @@ export class SeenIds {
     this.#agesFromMs = undefined;
   }
 
-  /** Adds ids. Returns the changes that store them and delete old ones. */
+  /**
+   * Adds ids that were seen at `atMs`. Returns the changes that store them, and that delete the ids that have expired
+   * or exceed `idsMax`.
+   */
   add(codec: Codec, ids: readonly string[], atMs: number, idsMax: number): SlotChange[] {
     this.#agesFromMs ??= atMs;
     if (!this.#isSorted) this.#batches.sort((left, right) => left.number - right.number);

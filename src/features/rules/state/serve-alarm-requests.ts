@@ -7,7 +7,9 @@ import { inNameOfAccount, readAlarmRequest, toCheckedRequest } from './alarm-req
 import type { KeyedRule } from './keyed-rule.js';
 
 /**
- * Serves bus requests to acknowledge or clear an alarm of a rule. `findKeyed` returns the running version of the rule.
+ * Serves bus requests to acknowledge or clear an alarm of the rule `name`, and routes each to the node that owns the
+ * alarm. `findKeyed` returns the running version of the rule. A request with `scopedHeader` comes from a caller who is
+ * restricted to some devices, and is first checked against the current alarm.
  */
 export function serveAlarmRequests(
   name: string,

@@ -1,6 +1,9 @@
 import { shareOfHeap } from '../../../base/heap-table.js';
 
-/** Memory limits for the state of one rule on a node. */
+/**
+ * Memory limits for the state of one rule on a node. The rule stores an encoded *record* for each key, such as a
+ * device, and for each latest value of a joined topic. A record is *large* if it exceeds `smallRecordBytes`.
+ */
 export interface StateCapacity {
   /**
    * Heap limit for each kind of decoded value: keys, outputs, latest values, and a page of alarms. Values beyond it

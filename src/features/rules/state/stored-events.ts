@@ -4,12 +4,16 @@ import { KeyedRule, type KeyedRuleDeps } from './keyed-rule.js';
 import { RuleJoins } from './rule-joins.js';
 
 /**
- * Stores the acknowledged events of a stateless rule until their steps have completed, if replication is on. An event
- * goes into a slot of the node that received it, so its steps run where the rule's `placement` says. After a failover,
- * the next owner of that slot runs them again.
+ * Lets a stateless rule acknowledge an event before its actions have run, without losing it in a crash. If replication
+ * is on, the event is stored until its steps have completed.
+ *
+ * The storage is that of stateful rules, `KeyedRule`, which spreads keys over *slots* that each have one owner node. An
+ * event goes into a slot of the node that received it, so its steps run where the rule's `placement` says. After a
+ * failover, the next owner of that slot runs them again.
  */
 export class StoredEvents {
   readonly keyed: KeyedRule;
+  /** One key for each slot, with which an event can be addressed to that slot. */
   readonly #keys: readonly string[];
   /**
    * The key under which events are added. It changes only when this node stops serving its slot, so that events stay in

@@ -3,8 +3,11 @@ const writesMax = 32;
 const keysMax = 1024;
 
 /**
- * Tracks the keys of a slot with unconfirmed writes, which the next owner might not see. Placement confirms the writes
- * of a slot in order.
+ * Tracks which keys of a stateful rule have a write that the replicas have not confirmed yet. An event for such a key
+ * must not be acknowledged as "changes nothing", because after a crash the next owner might find an older state.
+ *
+ * There is one instance per *slot*, a group of keys that are written together. The writes of a slot are confirmed in
+ * order.
  */
 export class UnconfirmedKeys {
   readonly #writes: { readonly number: number; readonly keys: ReadonlySet<string> }[] = [];

@@ -23,7 +23,7 @@ interface KeyedRule {
 interface Delay {
   readonly step: string;
   readonly id: string;
-  /** Identifies the step across versions of the rule, see `NotifySteps.marksOf`. */
+  /** Fingerprints by which a later version of the rule recognizes the step, most reliable first. */
   readonly marks: readonly string[] | undefined;
 }
 
@@ -41,7 +41,11 @@ export function findDelay(message: RuleMessage): Delay | undefined {
   return { step, id, marks: Array.isArray(marks) ? marks.map(String) : undefined };
 }
 
-/** Lets a step of a rule with an alarm send its message later. */
+/**
+ * Lets a `notify` step send its message about an alarm later, when its repeat limit (`every`) or a mute has ended.
+ * Otherwise people could miss the last change of an alarm. The message is stored with the state of the rule, and only
+ * the newest one is kept for each alarm, step and `forEach` item.
+ */
 export class AlarmMessages {
   readonly #keyed: () => KeyedRule | undefined;
 
@@ -91,8 +95,8 @@ export class AlarmMessages {
 }
 
 /**
- * True if a limit key is specific to one alarm. The messages of a key that many alarms share wait in the queue of the
- * rule, which joins them.
+ * True if `limitKey`, the key by which a repeat limit counts messages, is specific to one alarm. The messages of a key
+ * that many alarms share wait in the queue of the rule instead, which joins them into one.
  */
 export function isLimitOfAlarm(limitKey: string, message: RuleMessage): boolean {
   const key = stateKeyOf(message);

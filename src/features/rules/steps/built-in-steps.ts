@@ -1,3 +1,7 @@
+/**
+ * The tables of the built-in steps. A *step* is a field of a rule that filters a message or acts on it, such as `where`
+ * or `http`.
+ */
 import type { RuleSteps } from '../api.js';
 import { call } from './call.js';
 import { command } from './command.js';
@@ -17,10 +21,10 @@ export const fixedSteps: RuleSteps = { where, everyMs, to, command };
  * The steps that every rule can use, by field name. A new step needs one file and one entry here. A custom step with
  * the same name takes precedence, so adding a step breaks no application.
  *
- * A step can be restarted from its beginning (see `sliceFlow`), so it MUST NOT evaluate an expression between its first
- * side effect and its first wait.
+ * A step whose expression is too expensive for one turn of the event loop is aborted and restarted from its beginning.
+ * It therefore MUST NOT evaluate an expression between its first side effect and its first wait.
  */
 export const builtInSteps: RuleSteps = { ...fixedSteps, call, http, notify, stream, bridge, set, delay };
 
-/** The only steps that a tenant's rule can use, because they keep tenants isolated. See `toTenantDeps`. */
+/** The only steps that a tenant's rule can use, because they cannot reach the data of other tenants. */
 export const tenantSteps: RuleSteps = { ...fixedSteps, http, notify, stream, delay };

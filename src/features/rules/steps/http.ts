@@ -33,6 +33,7 @@ export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined 
 /** The destination and settings of an HTTP request. */
 export interface HttpTarget {
   readonly method: string;
+  /** Evaluates the URL for a message, as a list of strings and of references to secrets that are not resolved yet. */
   readonly url: SecretText['partsOf'];
   readonly headers: readonly (readonly [string, SecretText])[];
   readonly timeoutMs: number;
@@ -133,8 +134,8 @@ function readUrl(field: FileField): HttpTarget['url'] {
 }
 
 /**
- * Counts the empty, `.` and `..` segments of a URL. No escaping keeps these from changing the path: with an empty id,
- * `/meters/{id}` would mean all meters.
+ * Counts the empty, `.` and `..` segments of a URL. An expression must not add one, because no escaping keeps it from
+ * changing the path: with an empty id, `/meters/{id}` would mean all meters.
  */
 function countNameless(url: string): number {
   return url

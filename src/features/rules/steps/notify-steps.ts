@@ -1,3 +1,11 @@
+/**
+ * Connects the `notify` steps of a rule with its queue of unsent messages. A message waits there after a failed
+ * attempt, or for its repeat limit (`every`), and the rule may be edited meanwhile. The message therefore stores
+ * *marks*, fingerprints of its step, by which the running version finds the step that must send it.
+ *
+ * A *receiver* is a resource that delivers messages to a mailbox, a webhook or a chat. *Joining* combines several
+ * queued messages into one.
+ */
 import { type ClusterError, readField } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
 import type { RuleContext, RuleMessage } from '../api.js';
@@ -38,8 +46,11 @@ export interface StepMessage {
 /** The interface through which steps queue their messages and report outcomes. `RuleMessages` implements it. */
 export interface StepMessages {
   sendToReceiver(receiver: string, given: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void>;
+  /** Queues a message that its repeat limit suppresses for another `waitMs`. */
   hold(given: StepMessage, waitMs: number): Promise<void>;
+  /** Reports a failed attempt. `isLast` is true if the message must not be retried. */
   failed(given: StepMessage, cause: ClusterError, isLast: boolean): Promise<void>;
+  /** Reports a successful attempt. `isForReceiver` is true if the message was only handed to a receiver. */
   sent(given: StepMessage, isForReceiver: boolean): void;
 }
 

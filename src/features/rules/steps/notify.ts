@@ -16,9 +16,13 @@ import { readStepTls } from './step-tls.js';
 import { UsedSecrets } from './used-secrets.js';
 
 /**
- * `notify`: sends a message to people, by mail, webhook or receiver. It passes on the message, or nothing if the repeat
- * limit suppressed it. A suppressed message about an alarm is sent later. If an attempt fails, the step fails, but the
- * message is queued for retries, unless `retry` allows only one attempt.
+ * The `notify` step of a rule: sends a message to people, by mail, by webhook or through a *receiver*, a resource that
+ * has its own destination. It passes on the message, or nothing if the *repeat limit* suppressed it, which allows one
+ * message per `key` in each period `every`.
+ *
+ * A suppressed message about an alarm is sent later. If many alarms share the key, their messages are *joined* into
+ * one. If an attempt fails, the step fails, but the message is queued for retries, unless `retry` allows only one
+ * attempt.
  */
 export const notify: RuleStep<NotifySettings> = {
   read: (field: FileField): NotifySettings => {
@@ -48,6 +52,7 @@ export const notify: RuleStep<NotifySettings> = {
 
 /** The destination of a step's messages. */
 interface Target {
+  /** Sends one message. With `only`, a mail goes only to those of its addresses. */
   readonly send: (
     context: RuleContext,
     message: RuleMessage,
@@ -125,13 +130,14 @@ class NotifyStep implements RuleNode {
     return this.#limit && toJson(key === undefined ? defaultKey(this.#context, message) : key(message));
   }
 
+  /** Calls `send` if the repeat limit allows it, and then resolves with 0. Otherwise resolves with the time to wait. */
   #withinLimit(key: string, send: () => Promise<void>): Promise<number> {
     return this.#limit?.run(key, send) ?? send().then(() => 0);
   }
 
   /**
-   * Makes one attempt, and records its outcome. An expression that pauses throws before the promise exists, so nothing
-   * is stored in that case.
+   * Makes one attempt, and records its outcome. An expression that must continue in a later turn of the event loop
+   * throws before the promise exists, so nothing is stored in that case.
    */
   #attempt(given: StepMessage): Promise<void> {
     const { event, text } = given;
@@ -139,7 +145,8 @@ class NotifyStep implements RuleNode {
       () => this.#messages?.sent(given, this.#settings.isReceiver === true),
       async (thrown: unknown) => {
         const error = ClusterError.from(thrown, 'unavailable');
-        // `retry` would resend a mail to all its addresses, so only the queue retries the deferred ones.
+        // A mail server may have temporarily rejected only some addresses. `retry` would resend the mail to all of
+        // them, so only the queue retries those.
         const isLast =
           (isFinal(error) && readDeferred(error) === undefined) || readField(this.#context, 'attempts') === 1;
         if (isLast || isFinal(error) || !hasRetry(event)) await this.#messages?.failed(given, error, isLast);
@@ -155,6 +162,7 @@ class NotifyStep implements RuleNode {
     return { context: this.#context, event, text, limitKey, address, joinedBytesMax: isShared ? bytesMax : undefined };
   }
 
+  /** True if other alarms have the same key of the repeat limit, so that their messages are joined. */
   #isShared(limitKey: string | undefined, message: RuleMessage): boolean {
     if (limitKey === undefined || this.#alarms === undefined || this.#settings.key === undefined) return false;
     return !isLimitOfAlarm(limitKey, message);

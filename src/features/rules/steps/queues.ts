@@ -1,3 +1,7 @@
+/**
+ * The two steps of a rule that hand a message to a durable queue: `stream` and `bridge`. The *selected value* is the
+ * result of the rule's `select`, or else the value of the event.
+ */
 import type { RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
 import type { RuleOutput } from '../api/rule-services.js';
 import type { FileField } from '../fields/file-field.js';
@@ -32,6 +36,10 @@ export const bridge: RuleStep<Target> = {
   },
 };
 
+/**
+ * Creates a step that builds an event with `outputOf` and passes it to `send`. `mustStore` is true if the message has
+ * an `OutputTracker`, which waits until the target has stored the event.
+ */
 function createSender(
   target: StepTarget,
   outputOf: (message: RuleMessage) => RuleOutput,

@@ -20,9 +20,12 @@ const keysMax = 100_000;
 const inFlightRetryMs = 5000;
 
 /**
- * Lets one message per key pass in each period, even after the rule has moved to another node. A message counts only
- * once it is sent. If the shared map is unreachable, this node decides alone: an extra message is better than a missed
- * one.
+ * Implements `every` of a `notify` step, so that a flapping condition does not flood people with messages. It lets one
+ * message per key pass in each period, even after the rule has moved to another node. The key is chosen by the step,
+ * such as a device.
+ *
+ * A message counts only once it is sent. If the shared map is unreachable, this node decides alone: an extra message is
+ * better than a missed one.
  */
 export class RepeatLimit {
   readonly #context: RuleContext;

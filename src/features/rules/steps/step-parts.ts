@@ -1,3 +1,7 @@
+/**
+ * Helpers that the built-in steps of rules share. A *step* is a filter or an action, such as `http`. It handles a
+ * message, and passes its result to the next step through the callback `output`.
+ */
 import type { Draft } from '../../../cluster/bus/hooks.js';
 import { ClusterError, type ErrorCode, readField } from '../../../base/errors.js';
 import { waitFor } from '../../../base/time/waiting.js';
@@ -68,7 +72,10 @@ export function withStepId({ step = '' }: RuleContext, message: RuleMessage): Ru
   return message.id !== undefined && step.includes('.') ? { ...message, id: `${message.id}/${step}` } : message;
 }
 
-/** Publishes an event of a step, and returns the number of its receivers. */
+/**
+ * Publishes an event of a step, and returns the number of its receivers. If the message has an `OutputTracker`, the
+ * event goes through it, so that the rule can wait until the event is stored.
+ */
 export function publishOutput(context: RuleContext, message: RuleMessage, { topic, value, options }: Draft): number {
   const outputs = OutputTracker.find(message);
   const id = outputs && findActionId(context, message);

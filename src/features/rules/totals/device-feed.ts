@@ -13,7 +13,11 @@ import type { DeviceFeed } from '../state/rule-host.js';
 /** Devices per page of the directory. A total fetches the values of all devices of a page concurrently. */
 const pageLength = 100;
 
-/** Creates the view of the device directory that the totals of a tenant, or of the operator, use. */
+/**
+ * Creates the view of the device directory for rules with `total`, which aggregate the latest values of many devices.
+ * It lists the devices whose reports match the rule's topic patterns, follows their changes, and reads their values. It
+ * shows only the devices that `tenant` may see. `undefined` stands for the operator of the cluster.
+ */
 export function createDeviceFeed(node: HostNode, tenant: string | undefined): DeviceFeed {
   const toFilter = (patterns: readonly string[]): ((info: Pick<DeviceInfo, 'device' | 'edge'>) => boolean) => {
     const filter = createSubscriptionFilter(patterns);
