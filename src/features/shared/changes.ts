@@ -1,3 +1,7 @@
+/**
+ * The operations on a shared map, counter, set or queue, as the node that owns it executes them. All four are a
+ * `Collection`, a map from keys to JSON strings, in which the empty string means that a key has no value.
+ */
 import { ClusterError } from '../../base/errors.js';
 import type { Collection, RecordWrite } from './collection.js';
 import { deletesMax, type SharedRequest, sumOf } from './shared-wire.js';
@@ -31,8 +35,8 @@ export const operations: Readonly<Record<Name, Operation>> = {
     const entry = collection.nextOldest();
     return entry === undefined ? { answer: '' } : { answer: entry.value, writes: [collection.delete(entry.key)] };
   },
-  // A counter is the sum of its entries. Each owner adds only to the entry of its own `loadId`, so the sides of a
-  // partition never change the same entry.
+  // A counter is the sum of its entries. Each owner adds only to the entry of its own `loadId`, which is unique for
+  // each time that a node loads the collection. The sides of a network partition therefore never change the same entry.
   add: (collection, { value }, nowMs) => {
     const { loadId, entries } = collection;
     const amount = Number(value);

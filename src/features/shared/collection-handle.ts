@@ -15,7 +15,11 @@ const writeNames = new Set(['ttl', 'ttlMs']);
 /** About 300 years. */
 const ttlMsMax = 1e13;
 
-/** Validates a program's calls to one collection, and passes them to the client, which is loaded on the first call. */
+/**
+ * The part that the public objects for a shared map, counter, set and queue have in common. It validates a program's
+ * calls to one such *collection*, and passes them to the `SharedClient`, which is loaded on the first call and sends
+ * them to the node that owns the collection. Responses are JSON strings, and are empty if there is no value.
+ */
 export class CollectionHandle {
   readonly id: string;
   readonly client: () => Promise<SharedClient>;
@@ -61,6 +65,11 @@ export class CollectionHandle {
     return [...entries.values()].filter((entry) => !isExpired(entry, nowMs));
   }
 
+  /**
+   * Creates an observable that follows the collection. `toEvents` converts each batch of changes to the events to emit.
+   * `replica` is the local copy with those changes applied. `isFirst` is true for the first batch, which has all
+   * existing entries.
+   */
   observe<T>(
     toEvents: (changes: readonly ReplicaChange[], replica: Replica, isFirst: boolean) => readonly T[],
   ): Stream<T> {

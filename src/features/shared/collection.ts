@@ -46,18 +46,21 @@ class ChangeLog {
 const collectionSizeMax = 64_000_000;
 const pageSizeMax = 1_000_000;
 
-/** A write that placement must store. */
+/** A write for placement, the replicated store that keeps one record per entry. */
 export type RecordWrite = RecordChange & { readonly key: string };
 
 /**
- * A map, counter, set or queue in the memory of its owner. All four are maps from keys to JSON strings, in which the
- * empty string means no value. Each change is applied immediately, and returns the write that stores it.
+ * A shared map, counter, set or queue in the memory of the node that owns it. All four are maps from keys to JSON
+ * strings, in which the empty string means no value. Each change is applied immediately, and returns the write that
+ * stores it.
  *
- * Followers poll with `page`. They get the logged changes after their cursor, or a paged snapshot if the log no longer
- * has them or the cursor is from another load of the collection.
+ * A *follower* is a node that keeps a local copy, for example for `changes$`. Followers poll with `page`. They get the
+ * logged changes after their cursor, or a paged snapshot if the log no longer has them or the cursor is from another
+ * load of the collection.
  */
 export class Collection {
   readonly id: string;
+  /** Unique for each time that a node loads the collection. Sequence numbers are valid only within one load. */
   readonly loadId: string;
   readonly expiries: Expiries = new Expiries();
   /** The entries, in the order of their positions. */
@@ -99,7 +102,10 @@ export class Collection {
     this.#apply(key, value, expiresAtMs);
   }
 
-  /** Sets a key. Throws `overloaded` if the collection is full, and `disk-full` if a state store is full. */
+  /**
+   * Sets a key. A `ttlMs` of 0 means that it never expires. Throws `overloaded` if the collection is full, and
+   * `disk-full` if a state store is full.
+   */
   set(key: string, value: string, ttlMs: number, nowMs: number): RecordWrite {
     const grows = value.length > (this.#entries.get(key)?.value.length ?? 0);
     const error = grows ? this.#findCapacityError?.() : undefined;
@@ -126,7 +132,10 @@ export class Collection {
     return this.#head.next().value;
   }
 
-  /** Returns the next page that a follower is missing. The first call starts the change log. */
+  /**
+   * Returns the next page that a follower is missing. `snapshotAt` is the position that it has reached in a snapshot,
+   * or 0 if it is not reading one. The first call starts the change log.
+   */
   page({ loadId, sequence, snapshotAt }: Cursor): Page {
     this.#log ??= new ChangeLog(this.#sequence);
     const changes = loadId === this.loadId ? this.#log.findAfter(sequence) : undefined;

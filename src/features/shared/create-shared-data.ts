@@ -9,8 +9,11 @@ import { type EntryChange, isExpired, sumOf } from './shared-wire.js';
 const itemTypes = { set: 'add', delete: 'delete' } as const;
 
 /**
- * Creates the public API. `start` runs on the first call to a collection, so that a program without shared data loads
- * neither the client nor placement.
+ * Creates `node.shared`, the public API of shared maps, counters, sets and queues. All four are stored as maps from
+ * keys to JSON strings, and an empty response means that there is no value.
+ *
+ * `start` runs on the first call to a collection, so that a program without shared data loads neither the client nor
+ * the replicated store below it.
  */
 export function createSharedData(start: () => Promise<SharedClient>): SharedData {
   let starting: Promise<SharedClient> | undefined;

@@ -25,6 +25,7 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
     // A node that took over data from a leaving node has it on disk, even if its own program never uses it.
     const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
     // With replication (`copies`), a write needs replicas on other nodes, even if only one node uses shared data.
+    // Otherwise this node joins only when a leaving node requests a successor for its data.
     if (isStored || replicationFactorOf(host) !== undefined) join();
     else new RoleSuccession(host.clusterParts.placementTable, roleName).offer(join);
   },

@@ -26,7 +26,14 @@ interface Watchers {
   calledAt: number;
 }
 
-/** The collections of one slot, while this node owns it. */
+/**
+ * Serves the shared maps, counters, sets and queues of one slot, while this node owns it. The collections are spread
+ * over the cluster by name, and a *slot* is a group of them that moves between nodes as a whole. `SharedOwner` creates
+ * this object from the slot's stored records, and passes it the calls of all nodes.
+ *
+ * Two kinds of calls wait here as long polls: a *follower* keeps a local copy and waits for changes, and a *consumer*
+ * waits for an item of a queue.
+ */
 export class OwnedSlot {
   readonly #deps: OwnerDeps;
   readonly #isPartial: () => boolean;
@@ -100,7 +107,7 @@ export class OwnedSlot {
     return writes;
   }
 
-  /** Completes all long polls, because a handover waits for them. */
+  /** Completes all long polls, because the handover of the slot to another node waits for them. */
   wakeAll(): void {
     for (const { followers, consumers } of this.#watched.values()) {
       followers.wakeAll();

@@ -8,11 +8,13 @@ export interface ReplicaChange {
 }
 
 /**
- * The entries of a collection on a node that follows it. A new snapshot is reported as its difference from the old
- * entries.
+ * A local, read-only copy of a shared collection, for `changes$`, `local()` and `entries()`. It is built from the pages
+ * that the owner of the collection sends: first a snapshot, and then batches of changes, in which an empty value means
+ * a deletion. A new snapshot is reported as its difference from the old entries.
  */
 export class Replica {
   readonly entries: Map<string, EntryChange> = new Map();
+  /** How far this copy has read. `snapshotAt` is above 0 while a snapshot has further pages. */
   cursor: Cursor = noCursor;
   /** The snapshot that is being received, until its last page has arrived. */
   #snapshot: Map<string, EntryChange> | undefined;

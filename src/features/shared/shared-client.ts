@@ -24,7 +24,10 @@ export interface SharedDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** True on a node with replication, because maps and queues cannot merge without loss. */
+  /**
+   * True on a node with replication. A collection then becomes unavailable on the minority side of a network partition,
+   * because maps and queues cannot merge without loss.
+   */
   readonly isStrict?: boolean;
   /** Resolves when placement can hand the collections over, or when no node will take them. */
   readonly findSuccessor: () => Promise<void>;
@@ -32,7 +35,11 @@ export interface SharedDeps {
   readonly abandoned: (entries: number) => void;
 }
 
-/** The shared data of one node. It sends calls to the owners of collections, and runs this node's own `SharedOwner`. */
+/**
+ * The shared maps, counters, sets and queues of one node. Each such *collection* has an `id` made of its kind and name,
+ * and is held by one *owner* node, which `placement` chooses and routes calls to. This class sends the calls of the
+ * public API to the owners, and runs this node's own `SharedOwner`.
+ */
 export class SharedClient {
   readonly clock: Clock;
   readonly #deps: SharedDeps;
@@ -71,6 +78,7 @@ export class SharedClient {
     }
   }
 
+  /** Takes the oldest item of a queue, as JSON. Resolves with the empty string if there is none within the wait. */
   async take(id: string, options: SharedTakeOptions): Promise<string> {
     checkOptionNames(options, takeNames, 'take');
     const { signal } = options;

@@ -6,11 +6,13 @@ import { bytesToRequest, roleName } from './shared-wire.js';
 
 const slots = 64;
 const tickMs = 100;
+/** Interval of the ticker, instead of `tickMs`, while no slot has long polls or expiring entries. */
 const restMs = 1000;
 
 /**
- * The owner side of shared data. It joins the placement role, serves calls for the slots of this node, and deletes
- * their expired entries.
+ * The server side of shared maps, counters, sets and queues. The collections are hashed by name into *slots*, and
+ * *placement*, the cluster's replicated store for small state, assigns each slot to one node. This class registers with
+ * placement, serves calls for the slots of this node, and deletes their expired entries.
  */
 export class SharedOwner {
   readonly #deps: OwnerDeps;

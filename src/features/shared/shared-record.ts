@@ -5,10 +5,11 @@ import { valueBytesMax } from './shared-wire.js';
 const format = 1;
 const writer = new ByteWriter();
 
-/** One entry of a collection; see docs/reference/formats.md. */
+/** The stored form of one entry of a shared map, counter, set or queue. See docs/reference/formats.md. */
 export interface SharedRecord {
   /** Microseconds since 1970. It increases with each write to a collection, even if the clock goes back. */
   readonly writtenAtUs: number;
+  /** Expiry time, or 0 for never. */
   readonly expiresAtMs: number;
   readonly value: string;
 }
@@ -32,9 +33,9 @@ export function findRecord(bytes: Uint8Array): SharedRecord | undefined {
 }
 
 /**
- * Resolves a conflict after a partition: of the sides that are not partial, the one written last wins. The order of
- * `sides` is not used, because it shows only whose owner started last. Calls `dropped` if a different value is
- * discarded.
+ * Resolves a conflict after a network partition. `sides` has the record of one key from each side. A side is *partial*
+ * if it began without the records of the previous owner. Of the others, the one written last wins. The order of `sides`
+ * is not used, because it shows only whose owner started last. Calls `dropped` if a different value is discarded.
  */
 export function mergeRecords(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
   const complete = sides.filter(({ isPartial }) => isPartial !== true);

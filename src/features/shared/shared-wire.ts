@@ -1,7 +1,12 @@
+/**
+ * The messages between a node that uses a shared map, counter, set or queue and the *owner*, the node that holds this
+ * collection, with their binary encoding. A *follower* is a node that keeps a local copy. It repeats the long poll
+ * `follow` to get first a snapshot, and then the changes.
+ */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { ClusterError } from '../../base/errors.js';
 
-/** Name of the placement role. */
+/** The name under which shared data is kept in placement, the cluster's replicated store for small state. */
 export const roleName = '$shared';
 /** Maximum size of a key or set member. */
 export const keyBytesMax = 1024;
@@ -70,7 +75,10 @@ export function isExpired({ expiresAtMs }: Pick<EntryChange, 'expiresAtMs'>, now
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-/** Returns the value of a counter, which is the sum of the shares of all its owners. */
+/**
+ * Returns the value of a counter. Each node that has owned it added to an entry of its own, so the value is the sum of
+ * all entries.
+ */
 export function sumOf(shares: ReadonlyMap<string, EntryChange>): number {
   let sum = 0;
   for (const { value } of shares.values()) sum += Number(value);

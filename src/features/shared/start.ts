@@ -5,7 +5,11 @@ import { placementOf } from '../../state/placement/feature.js';
 import { SharedClient } from './shared-client.js';
 import { roleName } from './shared-wire.js';
 
-/** Lets a node own and change shared data. */
+/**
+ * Starts shared data on a node, so that it can use and store shared maps, counters, sets and queues. It also decides
+ * what happens to the node's entries at shutdown: without replication or a data directory, another node is requested to
+ * take them over. Entries that no node takes over are logged as abandoned.
+ */
 export async function start(host: FeatureHost): Promise<SharedClient> {
   const { clock, random, logger } = host.parts;
   const placement = await placementOf(host);
@@ -18,7 +22,7 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
     await new RoleSuccession(host.clusterParts.placementTable, roleName).requestSuccessor(clock, ownsRecords);
   };
   const abandoned = (entries: number): void => {
-    // A strict role also reports abandoned entries when another node still has their replicas.
+    // With replication, entries are reported as abandoned even when another node still has their replicas.
     if (isStrict) return;
     if (!isStored) logger.warn(lostMessage, { entries });
     else if (host.clusterParts.placementTable.nodes().length > 0) logger.warn(storedMessage, { entries });

@@ -1,3 +1,9 @@
+/**
+ * The HTTP API for *workers*, programs in any language that handle job runs, stream records, calls or events. A worker
+ * opens `take`, a streaming response that delivers *tasks*. It holds each task under a *lease*, a time limit, and sends
+ * *entries* to `settle` to complete a task, fail it or renew its lease. Any node accepts `settle`, and forwards each
+ * entry to the node that the task's id names.
+ */
 import { ClusterError, errorText } from '../../base/errors.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { defineOperation } from '../../host/operations/operation.js';
@@ -79,6 +85,10 @@ function readEntry(entry: SettleEntry): SettleEntry {
   return { ...entry, progress, working: working || hasOnlyProgress };
 }
 
+/**
+ * Sends entries to the node of their tasks. If that fails, a task is `lost` when the node is gone or has restarted (a
+ * higher `epoch`), and otherwise the worker must `retry`.
+ */
 async function forward(
   node: string,
   tasks: readonly SettleEntry[],

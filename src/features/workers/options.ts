@@ -1,3 +1,8 @@
+/**
+ * The request bodies of the HTTP API for workers, which are programs that handle jobs, stream records, calls or events.
+ * A worker requests tasks with `take`. With `settle` it completes or fails them, or renews their *lease*, the time for
+ * which it may hold a task.
+ */
 import type { Resolved } from '../../config/field.js';
 import { boolean, choice, count, data, duration, fields, list, text } from '../../config/kinds.js';
 import { groupStrategies } from '../../cluster/bus/api.js';

@@ -17,6 +17,7 @@ const waitMsMax = 1000;
 interface PendingOutcome {
   readonly user: string;
   readonly leaseMs: number;
+  /** Resolves with whether the job or consumer has stored the outcome. */
   readonly stored: Promise<boolean>;
 }
 
@@ -26,8 +27,10 @@ interface KnownOutcome {
 }
 
 /**
- * Remembers whether recent outcomes were stored, so that workers can repeat `settle`, even after their sessions have
- * ended.
+ * Lets an HTTP worker find out whether the *outcome* of a task, its result or error, was stored. The worker reports it
+ * with `settle`, but storing can take longer than the request, and the response can be lost. The worker then repeats
+ * `settle`, and gets the status from here, even after its session has ended: `ok`, `lost`, or `retry` while it is not
+ * known yet.
  */
 export class PendingOutcomes {
   readonly #clock: Clock;

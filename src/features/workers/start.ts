@@ -27,7 +27,13 @@ const estimatedBytesMax = 16 * 1024 * 1024;
 /** Time that the sources get at shutdown to store the last outcomes. */
 const storeMs = 2000;
 
-/** The workers that are connected to this node, or that still hold leases from it. */
+/**
+ * The workers that are connected to this node, or that still hold leases from it. A *worker* is a program that takes
+ * tasks over HTTP, and holds each under a *lease*, a time limit, until it reports the outcome with `settle`.
+ *
+ * Each `take` request creates a `WorkerSession`, which sends the tasks, and attaches it to a *source*, which produces
+ * them: a job, a stream consumer, a service or a group of the bus.
+ */
 export class NodeWorkers {
   readonly #host: FeatureHost;
   readonly #sessions = new Map<number, WorkerSession>();

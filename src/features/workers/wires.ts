@@ -1,3 +1,7 @@
+/**
+ * The interfaces between the HTTP operations for workers and the nodes that serve them. A worker may report the outcome
+ * of a task (`settle`) to any node, which forwards it to the node from which the task was taken.
+ */
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import type { Live } from '../../host/operations/live.js';

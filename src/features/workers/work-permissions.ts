@@ -1,3 +1,8 @@
+/**
+ * Decides which work an HTTP worker may take: the runs of a job, the records of a stream consumer, the calls of a
+ * service, or the events of a group. It also defines the id of a task, which contains the permission that a report on
+ * this task needs.
+ */
 import { limitPatterns } from '../../cluster/access/pattern-size.js';
 import { isRecord } from '../../config/field-errors.js';
 import { toCamelCase } from '../../config/similar-names.js';
@@ -23,7 +28,9 @@ export interface WorkName {
 /** The contents of a task id. With them, any console can check the permission and find the node. */
 export interface WorkId extends WorkName {
   readonly node: string;
+  /** Distinguishes the starts of the node. */
   readonly epoch: number;
+  /** The number of the worker on that node. */
   readonly worker: number;
 }
 

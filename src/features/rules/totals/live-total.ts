@@ -1,3 +1,9 @@
+/**
+ * Runs the `total` of a rule: an aggregate over the latest values of many devices, such as the summed power of each
+ * site. Devices are grouped by a label, and each value of that label is a *key* with its own total. A *tick* is one
+ * periodic computation, whose totals the rest of the rule receives as events. The *directory* is the cluster's list of
+ * devices, with their labels and latest values.
+ */
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { after, type CancelTimer } from '../../../base/clock.js';
@@ -35,13 +41,14 @@ export interface LiveTotalDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'l
 export interface TotalVersion {
   readonly rule: CompiledRule;
   readonly total: TotalPlan;
+  /** The state of the rule. It knows which keys this node owns, and receives their totals. */
   readonly keyed: KeyedRule;
 }
 
 /**
  * Delays before the directory is read again.
  * - `doubt`: after a change may have been missed.
- * - `settled`: a second read after that, when the slots of the directory have settled.
+ * - `settled`: a second read after that, when the directory has finished moving its data between nodes.
  * - `trust`: the period otherwise, because a change can also be lost without any sign.
  */
 const readAfterMs = { doubt: 2000, settled: 30_000, trust: 3_600_000 };
@@ -260,8 +267,8 @@ export class LiveTotal {
   }
 
   /**
-   * Schedules the next tick at a multiple of `everyMs`, so that two owners of a key emit the same timestamp. If the
-   * previous timer fired early, its time `lastMs` is not repeated.
+   * Schedules the next tick at a multiple of `everyMs`, so that two owners of a key emit the same timestamp. `lastMs`
+   * is the time of the previous tick, or 0. It is not repeated if its timer fired early.
    */
   #scheduleTick(lastMs: number): void {
     const { clock } = this.#deps;

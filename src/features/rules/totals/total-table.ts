@@ -30,13 +30,13 @@ interface DeviceRow {
   isListed: boolean;
   /** Time of the last removal of the device, or `-Infinity`. Reports up to this time are ignored. */
   removedMs: number;
-  /** Two entries per path: the time of the value, and the value or NaN. */
+  /** Two entries per path: the time of the value, and then the value, or NaN if there is none. */
   readonly numbers: number[];
   /** Order of the report that last set each path. */
   readonly orders: (ReportOrder | undefined)[];
 }
 
-/** Steps between two yields. They amount to a few milliseconds of work. */
+/** Units of work between two yields to the event loop. They amount to a few milliseconds. */
 const stepsPerSlice = 20_000;
 /**
  * Minimum time for which a key still gets totals after losing its last device. It is longer than a failover, so that
@@ -54,7 +54,14 @@ export function toForgottenMs(maxAgeMs: number): number {
   return maxAgeMs + Math.max(maxAgeMs, 3_600_000);
 }
 
-/** The latest values of each device that the totals of a rule need, and their aggregation by key. */
+/**
+ * The data behind a rule's `total`, such as the summed power of each site. It stores the latest values of every device,
+ * and aggregates them when `LiveTotal` calls `sum`.
+ *
+ * A *path* names a value in a report, such as `power` or `phases.l1`. A *key* is a value of the label by which the
+ * devices are grouped, and has one total. A value that is older than `maxAgeMs` has *expired*, and counts only in
+ * `withExpired`.
+ */
 export class TotalTable {
   readonly #input: TotalInput;
   readonly #rows = new Map<string, DeviceRow>();
