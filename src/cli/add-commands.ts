@@ -1,3 +1,8 @@
+/**
+ * Turns command declarations into commands of the argument parser, Commander. A declaration is either a command of the
+ * command line itself, or an *operation*: a request that a feature declares once for the command line, the HTTP API and
+ * its built-in service. Flags are declared as fields, which also validate their values.
+ */
 import { type Command as Parser, Option } from 'commander';
 import { defaultPort } from '../cluster/membership/node-profiles.js';
 import { expectedOf } from '../config/field-errors.js';
@@ -52,6 +57,10 @@ export function addCommands(
   }
 }
 
+/**
+ * Creates the command for an operation. It sends the input to the operation's service method (`wire`), and prints the
+ * response.
+ */
 function toCommand(operation: Operation, cli: PlainCommand): Command {
   const wire = must(operation.wire, `a method for ${cli.usage}`);
   const withFlag = Object.entries(operation.input).filter(([, { traits }]) => traits.flag !== undefined);
@@ -75,6 +84,7 @@ function toCommand(operation: Operation, cli: PlainCommand): Command {
   });
 }
 
+/** Adds the flags and the action of a command. `typed` records the flags in the order in which the user gave them. */
 function addCommand(parser: Parser, command: Command, context: CommandContext): void {
   const typed: CommandRuntime['typed'][number][] = [];
   for (const field of [...(command.usesNode ? Object.values(commonFlags) : []), ...Object.values(command.inputs)]) {
@@ -97,6 +107,7 @@ function addCommand(parser: Parser, command: Command, context: CommandContext): 
   });
 }
 
+/** What the help adds to a duration flag, by the unit that a number without a unit has. */
 const bareUnits = { ms: '; a bare number counts milliseconds', s: '; a bare number counts seconds', refused: '' };
 
 function toOption(field: Field): Option {

@@ -32,7 +32,11 @@ export interface FileReport {
   readonly warnings: readonly string[];
 }
 
-/** Validates a file as a node would when reading it. It starts nothing, and runs no code that the file refers to. */
+/**
+ * Implements `scalebus check`: validates a file as a node would when reading it. It starts nothing, and runs no code
+ * that the file refers to. `given` is the type from `--as`, and is detected if undefined. `extensions` has the custom
+ * steps and functions that rules may use.
+ */
 export async function checkFile(
   file: string,
   given: FileType | undefined,

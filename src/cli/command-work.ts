@@ -37,7 +37,14 @@ export interface CommonFlags {
   readonly json: boolean;
 }
 
-/** Creates the context for one run of a command: its output, and its access to a node or console. */
+/**
+ * Creates the object that a command receives when it runs, called `work`: its output, and its access to the cluster.
+ * `typed` has the flags in the order in which the user gave them.
+ *
+ * A command reaches the cluster in one of two ways. It connects directly to a node as a *guest*, a program that has a
+ * link but is not a member. Or, with a *login* from `scalebus login` or a token, it sends HTTP requests to the
+ * *console*, the node's web server.
+ */
 export function createWork(
   { terminal, connect }: CommandContext,
   flags: CommonFlags,
@@ -104,8 +111,9 @@ export function createWork(
 }
 
 /**
- * Adds the methods that call a node. A guest calls methods by name, so this overload is the one place where the command
- * line trusts a node's response to have the method's types.
+ * Adds the methods that call a node. `ask` and `follow` take a `Wire`, the typed description of a method of a built-in
+ * service, and find a node that provides it. A guest calls methods by name, so this overload is the one place where the
+ * command line trusts a node's response to have the method's types.
  */
 function withGuest(work: NodeCommandRuntime, guest: GuestNode): GuestCommandRuntime;
 function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {

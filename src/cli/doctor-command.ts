@@ -29,7 +29,11 @@ import type { Terminal } from '../host/commands/terminal.js';
 
 const colors = { ok: pc.green, warning: pc.yellow, failed: pc.red } as const;
 
-/** `scalebus doctor`. Resolves with false if a node could not work here. Warnings do not count. */
+/**
+ * `scalebus doctor`: checks whether a node with these flags could run on this machine. It examines the machine, the
+ * data directory, the ports and the way to the cluster, and prints each finding. Resolves with false if a check has
+ * failed. Warnings do not count.
+ */
 export async function examine(flags: Flags, terminal: Terminal, json: boolean): Promise<boolean> {
   let hasFailed = false;
   for await (const finding of runChecks(resolveNodeConfig(flags, terminal.env), terminal)) {
@@ -125,8 +129,8 @@ async function fetchConsoleFindings(login: Login, terminal: Terminal): Promise<r
 }
 
 /**
- * Checks the TCP ports of the links. Returns the addresses of the free ones, at which no node can respond before it is
- * started.
+ * Checks the TCP ports on which the node would accept links from other nodes. `running` is the name of this node if it
+ * is already running. Returns the addresses of the free ports, at which no seed can respond before the node is started.
  */
 async function* checkLinkPorts(
   deps: NetworkDeps,

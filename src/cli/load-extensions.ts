@@ -6,7 +6,10 @@ import type { NodeExtension } from '../node/node-extension.js';
 import type { DeviceProtocol } from '../features/devices/api/device.js';
 import type { RuleFunctions, RuleSteps } from '../features/rules/api.js';
 
-/** The extensions of several modules, merged. */
+/**
+ * The merged exports of the JavaScript modules given with `--load`: custom steps and functions for rules, a device
+ * protocol, and a hook that runs once the node has started.
+ */
 export interface NodeExtensions {
   readonly steps: RuleSteps;
   readonly functions: RuleFunctions;

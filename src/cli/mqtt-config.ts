@@ -70,7 +70,9 @@ function isSameAddress(url: string, other: string): boolean {
   return isDeepStrictEqual(findListenerAddress(url), findListenerAddress(other));
 }
 
-/** Adds the logins that the JetLinks and ThingsBoard protocols need. */
+/**
+ * Adds the logins, that is, the ways to authenticate a client, that the JetLinks and ThingsBoard device protocols need.
+ */
 function withOwnLogins(options: MqttBrokerOptions, devices: readonly string[]): MqttBrokerOptions {
   const { insecure, logins } = options;
   const own = (['jetlinks', 'thingsboard'] as const).filter((kind) => devices.includes(kind)).map((kind) => ({ kind }));

@@ -23,7 +23,12 @@ import { WatchedFiles } from '../io/nodejs/watched-files.js';
 import { auditOf } from '../host/node-audit.js';
 import { noteOpening } from '../host/readiness.js';
 
-/** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
+/**
+ * `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted.
+ *
+ * With `--processes`, the first process becomes a *supervisor*, which runs no node itself and starts the others. Each
+ * of them comes here again, with `isSupervised()` true.
+ */
 export async function runNode(given: NodeConfig, shared: Terminal, json: boolean): Promise<void> {
   const terminal = isSupervised() && !json ? withProcessNumber(shared) : shared;
   const config = await withRegistryFile(given, terminal);
@@ -75,6 +80,10 @@ interface NodeRun {
   readonly say: PrintStatus;
 }
 
+/**
+ * Starts a node and runs it until it stops. `progress` reports the stages of the start to the supervisor, if there is
+ * one.
+ */
 async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeProgress): Promise<void> {
   const { config, terminal, extensions, say } = run;
   auditOf(node).listen((entry) => say('audit', { entry }));

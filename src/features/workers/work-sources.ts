@@ -46,7 +46,8 @@ const forwardTimeoutMs = 60_000;
 /** An ordinary handler that offers its work to a session. */
 export interface WorkSource {
   /**
-   * Limits how many runs are claimed, so that the `timeout` of a run does not elapse while it waits for a free slot.
+   * Limits how many job runs are claimed, so that the `timeout` of a run does not elapse while it waits for a busy
+   * worker.
    */
   setCapacity?(count: number): void;
   /** Stops taking work. */
@@ -57,6 +58,7 @@ export interface WorkSource {
 
 export interface SourceParts {
   readonly host: FeatureHost;
+  /** The worker's request, which says what work it takes. */
   readonly take: Take;
   readonly id: WorkId;
   readonly caller: PermissionHolder;
@@ -138,7 +140,10 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
     );
 }
 
-/** Reads the next event only while the worker has capacity, so that other members get the rest. */
+/**
+ * Reads the next event only while the worker has capacity, so that other members of the consumer get the rest. `repeat`
+ * calls a function periodically.
+ */
 function consume(
   events: AsyncIterator<Delivery>,
   session: WorkerSession,
@@ -180,6 +185,7 @@ function consume(
   };
 }
 
+/** Registers the worker as an instance of a service. */
 function serve(parts: SourceParts, session: WorkerSession): WorkSource {
   const { host, take, id } = parts;
   const { version = '', methods: requestMethods = [], oneWay: oneWayMethods = [] } = take;
@@ -209,6 +215,7 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
   return { withdraw: () => served.stop() };
 }
 
+/** Subscribes the worker as a member of a group of the bus. */
 function join(parts: SourceParts, session: WorkerSession): WorkSource {
   const { host, take, id, caller } = parts;
   const drop = createDropReport(parts);

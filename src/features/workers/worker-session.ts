@@ -1,3 +1,8 @@
+/**
+ * The node's side of one *worker*, a program that takes tasks over HTTP. A *source* produces the tasks: a job, a stream
+ * consumer, a service or a group of the bus. The worker holds each task under a *lease*, a time limit within which it
+ * must report the outcome or renew the lease, so that the tasks of a dead worker do not stay with it.
+ */
 import { onAbort } from '../../base/abort-listener.js';
 import type { CancelToken } from '../../base/cancel.js';
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
@@ -56,6 +61,7 @@ interface OpenTask extends Offer {
   cancelLease?: CancelTimer;
 }
 
+/** Writes to the worker's response. Returns false if that is not possible now. */
 type Send = (text: string | Uint8Array) => boolean;
 
 /**
@@ -129,7 +135,7 @@ export class WorkerSession {
     return outcome;
   }
 
-  /** Writes the response until the session is closed. */
+  /** Writes the response until the session is closed. `gone` is cancelled when the worker disconnects. */
   async run(send: Send, gone: CancelToken): Promise<void> {
     const { clock, id } = this.#parts;
     const { leaseMs, waitMs = Infinity } = this.#take;
@@ -148,7 +154,10 @@ export class WorkerSession {
     if (!gone.cancelled) send(this.#failure ? toMessage('failed', errorToBody(this.#failure)) : toMessage('end', null));
   }
 
-  /** Applies a worker's entry. It takes effect synchronously, so entries are applied in order. */
+  /**
+   * Applies a worker's report on one task: its outcome, a renewal (`working`), or `stop` for the whole session. It
+   * takes effect synchronously, so reports are applied in order.
+   */
   async settle(entry: SettleEntry, user: string): Promise<SettledTask> {
     const { id, progress } = entry;
     const isOwn = user === this.#parts.user;
