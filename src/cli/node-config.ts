@@ -62,6 +62,10 @@ export function checkNodeConfig(config: string): NodeConfig {
   return { ...resolved, warnings: [...warnings, ...missing] };
 }
 
+/**
+ * `env` has the variables that override settings. `variables` has those that the secrets of the file may refer to, and
+ * is `undefined` if the file is only checked. A check uses the dummy value `standIn` for a missing key.
+ */
 function resolveConfig(flags: Flags, env: Variables, variables: Variables | undefined): NodeConfig {
   const switches = read(flagFields, merge({}, readSettings(flagFields.shape, flags, env)));
   const outer = readSettings(configFields.shape, flags, env);
@@ -121,6 +125,7 @@ interface Replacement {
   readonly value: unknown;
   /** The top-level key of the setting in a config file. */
   readonly key: string;
+  /** The flag, variable or key that gave the value, for error messages. */
   readonly from: string;
 }
 
@@ -185,8 +190,9 @@ function checkTls(tls: unknown): void {
 }
 
 /**
- * Returns the edge options, if any. A key without a hub does not make the node an edge, so that hub and edges can share
- * their variables.
+ * Returns the options of an *edge*, a node that sends its data to another cluster, the *hub*, or `undefined` for any
+ * other node. `isEdge` is the flag `--edge`. A key without a hub does not make the node an edge, so that hub and edges
+ * can share their variables.
  */
 function findEdge(edge: unknown, isEdge: boolean): unknown {
   if (readField(edge, 'hub') === undefined) {

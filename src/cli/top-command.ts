@@ -74,6 +74,7 @@ function timingText(timing: SubscriptionTiming | undefined): string {
   return ` waits ${lag} ms, handler ${handler} ms`;
 }
 
+/** Describes the events that this node sends to one other node. */
 function laneText({ node, linked, inFlight, heldBytes, dropped, resent }: BusLinkInfo): string {
   const down = linked ? '' : ' without a link';
   const lost = dropped > 0 ? pc.red(` ${dropped} dropped`) : '';

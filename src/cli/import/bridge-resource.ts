@@ -30,7 +30,10 @@ export function toVariable(name: string, secret: 'password' | 'passphrase', note
   return { env };
 }
 
-/** Builds the `tls` field for these paths. Certificates are sent with the resource, and the key stays on the node. */
+/**
+ * Builds the `tls` field from the paths of the CA certificate, the certificate and the private key. Certificates are
+ * sent with the resource, and the key stays on the node.
+ */
 export function toTlsFiles(name: string, [ca, cert, key]: readonly (string | undefined)[], note: Note): object {
   if (key !== undefined) note(`bridge ${name}: copy ${key} into /run/secrets/bridges on the node`);
   return withoutUndefined({

@@ -18,10 +18,12 @@ export interface CopyInput {
   readonly from: string;
   readonly to: string;
   readonly filters?: readonly string[] | undefined;
+  /** True to overwrite the topics that the target already has. */
   readonly replaces: boolean;
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly certKey?: string | undefined;
+  /** Idle time after which a broker is assumed to have sent all its retained messages. */
   readonly quietMs: number;
 }
 
@@ -34,7 +36,10 @@ interface BrokerEndpoint {
 
 type Messages = ReadonlyMap<string, ClientMessage>;
 
-/** `scalebus retained copy`. It fails if a message was not copied. */
+/**
+ * `scalebus retained copy`: copies the retained messages of one running MQTT broker to another, for a migration. It
+ * connects to both as an ordinary client, and fails if a message was not copied.
+ */
 export async function copyRetained(work: CommandRuntime, input: CopyInput): Promise<void> {
   const { filters: given = ['#'], replaces, quietMs } = input;
   const wrong = given.find((filter) => parseFilter(filter)?.filter !== filter || filter.startsWith('$SYS'));

@@ -5,8 +5,8 @@ import { allocateName, type Note, toTlsFiles, toVariable, unlessEmpty } from './
 import type { ConfLine, ConfSection } from './mosquitto-lines.js';
 
 /**
- * Converts a `connection` to a bridge resource, with a name that is not in `names` yet. Returns `undefined` if the
- * bridge is skipped.
+ * Converts a `connection` section of a mosquitto.conf to a bridge resource, for `scalebus import`. The bridge gets a
+ * name that is not in `names` yet, and `note` prints advice for the user. Returns `undefined` if the bridge is skipped.
  */
 export function convertBridge(section: ConfSection, names: Set<string>, note: Note): object | undefined {
   const routes = section.takeAll('topic').flatMap(readRoute);

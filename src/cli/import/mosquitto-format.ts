@@ -8,7 +8,11 @@ import { type ConfLine, ConfSection, readConfLines } from './mosquitto-lines.js'
 import { convertListener, type ImportedListener } from './mosquitto-listener.js';
 import { accessOptions, findReason, isBridgeOption, listenerOptions } from './mosquitto-options.js';
 
-/** The config file of mosquitto 2. */
+/**
+ * Converts the config file of mosquitto 2, for `scalebus import`. The result is `scalebus.yaml`, with the options of
+ * the broker, and `bridges.yaml` if there are bridges. Reading an option with `take` marks its line as converted, and
+ * all other lines are reported as left out.
+ */
 export const mosquittoFormat: ImportFormat = {
   name: 'mosquitto',
   recognizes: ({ path, text }) =>
@@ -19,9 +23,11 @@ export const mosquittoFormat: ImportFormat = {
 const typicalLine = /^(?:listener|port|connection|persistence|allow_anonymous|password_file|include_dir)\s+[^\s=:{]/;
 
 interface Sections {
+  /** The options that belong to no single listener or bridge. */
   readonly all: ConfSection;
   readonly listeners: readonly ConfSection[];
   readonly bridges: readonly ConfSection[];
+  /** True if `per_listener_settings` is on, so that each listener has its own logins and ACL. */
   readonly isPerListener: boolean;
 }
 
@@ -176,6 +182,7 @@ function readPeriods(all: ConfSection): object {
 
 const packetBytesMax = 268_435_455;
 
+/** Converts `persistent_client_expiration`. The result -1 means that sessions never expire. */
 function readExpiry(line: ConfLine | undefined): string | number {
   if (line === undefined) return -1;
   const [, amount, unit = ''] = /^([1-9]\d{0,3})([hdwmy])$/.exec(line.words[0] ?? '') ?? [];

@@ -42,6 +42,7 @@ export class ConfLine {
     return ['true', '1'].includes(this.choice('true', 'false', '1', '0'));
   }
 
+  /** Reads word number `at` of the value as an integer. */
   number(min: number, max = 0xffff_ffff, at = 0): number {
     const word = this.words[at] ?? '';
     if (/^-?\d+$/.test(word) && Number(word) >= min && Number(word) <= max) return Number(word);
@@ -73,7 +74,10 @@ export class ConfLine {
   }
 }
 
-/** The lines of the whole file, of one listener, or of one bridge. Reading an option marks its lines as taken. */
+/**
+ * The lines of the whole file, of one listener, or of one bridge. Reading an option marks its lines as `taken`, so that
+ * the import can report all others as left out.
+ */
 export class ConfSection {
   readonly lines: ConfLine[] = [];
 

@@ -12,8 +12,9 @@ export interface ImportedListener {
 }
 
 /**
- * Converts a listener. `shared` is the section with its logins: the whole file, or the listener itself. Returns
- * `undefined`, and skips its lines, if the converted listener would admit other clients than it does in mosquitto.
+ * Converts a listener of a mosquitto.conf, for `scalebus import`. `section` has its own lines, and `all` has the global
+ * ones. `shared` is whichever of the two has its authentication options. Returns `undefined`, and skips its lines, if
+ * the converted listener would admit other clients than it does in mosquitto.
  */
 export function convertListener(
   section: ConfSection,

@@ -20,8 +20,8 @@ export interface RetainedClientDeps {
 }
 
 /**
- * One connection to an MQTT broker, for reading or writing retained messages. Every asynchronous method rejects when
- * the connection fails.
+ * One connection to an MQTT broker, with which `scalebus retained copy` reads or writes retained messages. Every
+ * asynchronous method rejects when the connection fails.
  */
 export class RetainedClient {
   /** The messages that the broker has refused, or that were too large to read, each with the reason. */
