@@ -15,7 +15,10 @@ import type { Login } from './saved-login.js';
  */
 const graceMs = 1000;
 
-/** Sends the requests of one command to a console. It follows no redirect, so a secret goes to no other server. */
+/**
+ * The HTTP client with which a command of the command line talks to a *console*, the web server of a node, when the
+ * user has a login instead of the cluster key. It follows no redirect, so a secret goes to no other server.
+ */
 export class ConsoleClient {
   readonly #url: string;
   readonly #headers: Readonly<Record<string, string>>;

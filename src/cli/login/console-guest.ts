@@ -8,7 +8,12 @@ import { guestContract } from '../../node/guests/guest-contract.js';
 import { openClient } from './console-client.js';
 import type { Login } from './saved-login.js';
 
-/** Creates a guest whose calls are relayed by a console, which checks the permission for each. */
+/**
+ * Lets commands run with a login instead of the cluster key. Commands are written against a *guest*, a client that
+ * normally connects directly to a node without joining the cluster. This one sends each call over HTTP to the
+ * *console*, the node's web server, which checks the permission and relays it. Inputs and results travel as MessagePack
+ * in base64.
+ */
 export function connectConsole(
   login: Login,
   terminal: Pick<Terminal, 'env' | 'signal'>,

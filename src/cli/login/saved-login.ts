@@ -4,7 +4,10 @@ import type { Variables } from '../../config/field.js';
 import { readVariable } from '../../config/settings.js';
 import { ClusterError, readField } from '../../base/errors.js';
 
-/** A console, and the token for it. */
+/**
+ * The URL of a *console*, the web server of a node, and the API token for it. With a login, commands go through that
+ * console and need no cluster key. `scalebus login` saves one in the user's config directory.
+ */
 export interface Login {
   /** URL of the console. It ends with a slash. */
   readonly url: string;
@@ -16,8 +19,9 @@ export interface Login {
 export const defaultConsoleUrl = 'http://127.0.0.1:7780/';
 
 /**
- * Returns the login that a command uses, or `undefined` if it connects to the cluster port. A saved token is sent only
- * to the console that issued it.
+ * Returns the login that a command uses, or `undefined` if it connects directly to the cluster port of a node. `node`
+ * and `key` are the values of `--node` and `--key`, or of their variables. A saved token is sent only to the console
+ * that issued it.
  */
 export function findLogin(env: Variables, node: string | undefined, key: string | undefined): Login | undefined {
   const token = readVariable(env, 'SCALEBUS_TOKEN');

@@ -28,7 +28,10 @@ const fleetFields = list(
   { single: true, required: true },
 );
 
-/** The simulated devices of `scalebus dev`. */
+/**
+ * The simulated devices of `scalebus dev`. The project's `simulation.mjs` lists *fleets*, each a product with a number
+ * of devices. They are registered as `sim-1`, `sim-2` and so on, and connect to the project's MQTT brokers.
+ */
 export class DevDevices {
   readonly #password = randomBytes(16).toString('hex');
   readonly #running: DeviceSimulation[] = [];

@@ -30,7 +30,10 @@ function stampOfOne(path: string, depth: number): string {
   }
 }
 
-/** Detects, by polling, which parts of a project were saved. */
+/**
+ * Detects, by polling, which parts of a project were saved, so that `scalebus dev` can apply them. A *part* is a named
+ * group of paths, such as the resources or one config file.
+ */
 export class SavedParts {
   /** For each part, the fingerprint of its last reported change (`taken`) and of the last poll (`seen`). */
   readonly #stamps = new Map<string, { readonly taken: string; readonly seen: string }>();

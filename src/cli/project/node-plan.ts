@@ -11,7 +11,10 @@ export interface NodePort extends Address {
   readonly field: string;
 }
 
-/** One config file, as `scalebus node` will read it. */
+/**
+ * A node that `scalebus dev` is about to start: its config file as `scalebus node` will read it, and the ports that it
+ * needs.
+ */
 export interface NodePlan {
   readonly file: string;
   readonly name: string;

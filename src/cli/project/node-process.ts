@@ -15,7 +15,10 @@ const startMaxMs = 120_000;
 /** The kinds of lines that `scalebus node --json` prints itself. All other lines come from the project's code. */
 const ownKinds = /^(node|http|mqtt|rules|members|audit|joined|updated|suspect|alive|left|failed|stopped|reloaded)$/;
 
-/** One run of `scalebus node`, as a child process that ends with this process. */
+/**
+ * One node of `scalebus dev`: a run of `scalebus node` as a child process that ends with this process. The node's
+ * addresses, and the moment at which it is ready, are read from the JSON lines that it prints.
+ */
 export class NodeProcess {
   readonly plan: NodePlan;
   /** Resolves with the signal that ended the process, or with its exit code. */

@@ -3,7 +3,7 @@ import { layout } from './project-layout.js';
 const names = ['a', 'b', 'c'];
 const addresses = `[${names.map((_, at) => `127.0.0.1:${7700 + at}`).join(', ')}]`;
 
-/** Returns the contents of the config files by path. */
+/** Returns the node config files that `scalebus init` writes for a project of `count` nodes, by path. */
 export function createNodeFiles(count: 1 | 3): Readonly<Record<string, string>> {
   if (count === 1) return { [layout.node]: toNodeFile('main', 0, '', alone) };
   const files = names.map((name, at) => [`${layout.nodes}/${name}.yaml`, toNodeFile(name, at, '../', together)]);
@@ -25,6 +25,10 @@ registry: ${addresses}
 # All data is on three nodes, so nothing that was acknowledged is lost with one of them.
 copies: 3`;
 
+/**
+ * `at` is the index of the node, which offsets its ports. `root` is the path from the file to the project directory,
+ * and `cluster` is the YAML for seeds, registry and replication.
+ */
 function toNodeFile(name: string, at: number, root: string, cluster: string): string {
   return `# yaml-language-server: $schema=${root}node_modules/scalebus/dist/schemas/config.json
 name: ${name}

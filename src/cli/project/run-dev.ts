@@ -170,6 +170,10 @@ class RunningProject {
     });
   }
 
+  /**
+   * Runs `work`, and prints its error instead of throwing it. `outcome` returns a sentence on the state in which the
+   * failure leaves the project.
+   */
   async #runAndReport(outcome: () => string, work: () => Promise<void>): Promise<void> {
     try {
       await work();
@@ -223,8 +227,8 @@ class RunningProject {
 }
 
 /**
- * The one node variable that `dev` passes on. No project file has the code key, and the nodes need the same key as the
- * apply.
+ * The one node variable that `dev` passes on. It holds the code key, the secret that allows resources to run code. No
+ * project file has that key, and the nodes need the same one as `dev` uses to apply the resources.
  */
 const inheritedVariable = 'SCALEBUS_CODE_KEY';
 

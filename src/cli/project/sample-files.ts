@@ -1,3 +1,7 @@
+/**
+ * The sample project that `scalebus init` writes: a boiler product with a rule, a history, accounts, a service with its
+ * test, and simulated devices.
+ */
 import { layout } from './project-layout.js';
 
 const schemaLine = '# yaml-language-server: $schema=../node_modules/scalebus/dist/schemas/resources.json';

@@ -1,3 +1,7 @@
+/**
+ * The requests of the browser client on its WebSocket, with their timeouts and cancellation. Streams have flow control:
+ * the node sends only as many items as the client has granted *credit* for.
+ */
 import type { CancelToken } from '../../base/cancel.js';
 import { ClusterError } from '../../base/errors.js';
 import type { BrowserCallOptions } from './client-types.js';
@@ -53,6 +57,7 @@ export async function* requestStream(
   }
 }
 
+/** Sends a request, and passes its messages and its failure to `receiver`. The returned `stop` cancels it. */
 function begin(
   link: SocketLink,
   request: object,

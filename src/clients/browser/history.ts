@@ -10,7 +10,10 @@ import type { BrowserCallOptions, BrowserClient } from './client-types.js';
 
 const timeoutMs = 60_000;
 
-/** Creates `client.history`. */
+/**
+ * Creates `client.history`, with which a page queries the stored readings and events of devices. It calls the built-in
+ * service `scalebus.history`.
+ */
 export function createHistory(client: Pick<BrowserClient, 'service'>): BrowserClient['history'] {
   const service = client.service(
     defineService('scalebus.history', {

@@ -29,7 +29,10 @@ const silenceMs = 25_000;
 const messageBytesMax = 1024 * 1024;
 const waitingBytesMax = 16 * 1024 * 1024;
 
-/** One WebSocket connection, from its login to its end. It multiplexes requests by id; id 0 is the login. */
+/**
+ * One WebSocket connection from the browser client to a node, from its login to its end. It multiplexes requests as
+ * JSON messages by id, and id 0 is the login. It never reconnects: the client replaces a link that has ended.
+ */
 export class SocketLink {
   readonly ready: Promise<void>;
   /** The reason why the link has ended, or `undefined` while it is open. */
