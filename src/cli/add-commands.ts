@@ -84,7 +84,10 @@ function toCommand(operation: Operation, cli: PlainCommand): Command {
   });
 }
 
-/** Adds the flags and the action of a command. `typed` records the flags in the order in which the user gave them. */
+/**
+ * Adds the flags and the action of a command. `typed` records the flags that have a value, in the order in which the
+ * user gave them.
+ */
 function addCommand(parser: Parser, command: Command, context: CommandContext): void {
   const typed: CommandRuntime['typed'][number][] = [];
   for (const field of [...(command.usesNode ? Object.values(commonFlags) : []), ...Object.values(command.inputs)]) {
