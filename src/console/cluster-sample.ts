@@ -34,6 +34,7 @@ export interface GoneNode {
 
 /** The state of all nodes at one time. */
 export interface ClusterSampleData {
+  /** The node that took the sample. */
   readonly by: string;
   readonly atMs: number;
   readonly nodes: readonly SampledNode[];
@@ -70,7 +71,8 @@ const metrics = [
 ].map((name) => `scalebus_${name}`);
 
 /**
- * Polls every node for its counters. All viewers share the queries, and none are sent while nobody reads the sample.
+ * Provides the console's overview of the cluster. A *sample* is a snapshot of all members with their counters, for
+ * which this node polls every node. All viewers share the queries, and none are sent while nobody reads the sample.
  */
 export class ClusterSample {
   readonly #node: ConsoleNode;

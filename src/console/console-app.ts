@@ -1,3 +1,9 @@
+/**
+ * The *console* is the web server of a node: its web page, HTTP API, health probes and metrics. Each API endpoint is an
+ * *operation*, which a feature declares with its input, permission and audit rule. A *caller* is the authenticated user
+ * or token of a request, and its `principal` has the permissions and quotas. A *live response* is a stream of
+ * server-sent events, and a *viewer* is a client that has one open.
+ */
 import { CancelSource } from '../base/cancel.js';
 import { tenantTurnsOf } from '../cluster/bus/tenant-turns.js';
 import { after } from '../base/clock.js';
@@ -71,6 +77,10 @@ export interface ConsoleParts extends GuardParts {
   readonly page: ReadPage;
 }
 
+/**
+ * A request whose memory is charged to its login. `hold` charges further bytes, and `countAsTraffic` subjects the
+ * request to the quotas for messages and connections.
+ */
 type HeldRequest = ConsoleRequest & Pick<OwnRequest, 'hold' | 'countAsTraffic'>;
 
 /** The query parameters that every endpoint accepts for its calls to other nodes. */
@@ -79,7 +89,7 @@ const commonQuery = { timeoutMs: duration({ max: waitMaxMs }) };
 const loginBytesMax = 16 * 1024;
 /** Interval at which the login of a live viewer is checked again, in case it has ended without a notification. */
 const recheckMs = 10_000;
-/** Maximum live responses of one account, so that it cannot take all slots. */
+/** Maximum live responses of one account, so that it cannot use up the limit of the whole console. */
 const viewersOfUserMax = 25;
 /** Maximum live responses of one tenant. A tenant creates its own accounts, so the limit per account is not enough. */
 const viewersOfTenantMax = 50;
@@ -247,8 +257,8 @@ export class ConsoleApp {
   }
 
   /**
-   * Runs a request within the budget of the current turn, or later. A waiting request holds its connection, so the
-   * limits of the port bound the queue.
+   * Runs a request within the budget of the current turn of the event loop, or later. A waiting request holds its
+   * connection, so the limit on connections bounds the queue.
    */
   #runInTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
     const run = (): Promise<ConsoleResponse> => this.#run(found, request, caller);

@@ -1,7 +1,9 @@
 import type { RequestNode } from '../host/operations/operation-request.js';
 import type { Startup } from '../host/startup.js';
 
-/** The part of a node that the console uses: what every guest can do, plus the state of the process. */
+/**
+ * The part of a node that the console, its web server, uses: the bus, calls and members, plus the state of the process.
+ */
 export interface ConsoleNode extends RequestNode {
   /** State of the node. It is `running` when the node takes work. */
   readonly state: string;

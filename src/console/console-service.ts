@@ -6,11 +6,15 @@ import { FleetRecord } from './fleet/fleet-record.js';
 import { hostOf } from '../host/host-of.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 
-/** The state that all consoles of one node share. */
+/** The state that all consoles (web servers) of one node share. */
 export interface ConsoleState {
+  /** The sessions of logged-in browsers. */
   readonly sessions: SessionTable;
+  /** The counters of all nodes, for the overview. */
   readonly sample: ClusterSample;
+  /** The summary of devices, alarms and backlogs, with its history of the last day. */
   readonly fleet: FleetRecord;
+  /** The schemas of services and events, for the OpenAPI and AsyncAPI documents. */
   readonly schemas: SchemaRounds;
 }
 

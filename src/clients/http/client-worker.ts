@@ -17,12 +17,20 @@ const forwardedCodes = new Set(['invalid-value', 'unauthorized', 'not-found', 'c
 /** Error codes that are not retried, because the same entry would be refused again. */
 const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
 
+/**
+ * One item of a `work/settle` request: the result or error of a task, a renewal of its lease (`working`), or `stop` for
+ * the whole worker.
+ */
 type Entry = { readonly id: string } & Readonly<Record<string, unknown>>;
 
 /**
- * Runs one call of `work`. It reads tasks from the event stream of `work/take`, and reconnects unless the request is a
- * poll. For each task it runs the handler, renews the lease every third of its length, and sends the outcome to
- * `work/settle`. Tasks outlive the connection that delivered them.
+ * Runs one call of `client.work`, with which a program outside the cluster handles job runs, stream records, calls or
+ * events over HTTP. Each arrives as a *task* under a *lease*, a time limit after which the node abandons the task
+ * unless the lease is renewed.
+ *
+ * The worker reads tasks from the event stream of `work/take`, and reconnects unless the request is a poll, that is,
+ * has `limit` or `wait`. For each task it runs the handler, renews the lease every third of its length, and sends the
+ * outcome to `work/settle`. Tasks outlive the connection that delivered them.
  */
 export class ClientWorker {
   readonly #requests: ConsoleRequests;
@@ -31,12 +39,12 @@ export class ClientWorker {
   readonly #options: WorkOptions;
   readonly #running = new Map<string, { readonly abort: AbortController; readonly ended: Promise<void> }>();
   /**
-   * Resumes the tasks that wait for a free slot. A new connection can deliver tasks while those of the previous one
-   * still run.
+   * Resumes the tasks that wait because `concurrency` handlers are running. A new connection can deliver tasks while
+   * those of the previous one still run.
    */
   readonly #waiting: (() => void)[] = [];
   readonly #random = createNodeRandom();
-  /** Free handler slots. It is negative while tasks wait in `#waiting`. */
+  /** Number of further handlers that may start. It is negative while tasks wait in `#waiting`. */
   #freeCount: number;
   /** Length of a lease. It is 0 until a node has accepted the request. */
   #leaseMs = 0;

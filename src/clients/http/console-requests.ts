@@ -7,7 +7,10 @@ import type { ClusterClientOptions } from './client-types.js';
 /** Idle timeout of an event stream. The node sends a comment every 15 s. */
 const silenceMs = 45_000;
 
-/** Sends requests to a console. Every failure is a `ClusterError`. */
+/**
+ * The HTTP layer of `createClient`. It sends requests to a *console*, the web server of a node, with paths below
+ * `/api/`. Every failure is a `ClusterError`.
+ */
 export class ConsoleRequests {
   readonly clock: Clock;
   readonly timeoutMs: number;

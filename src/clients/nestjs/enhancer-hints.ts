@@ -16,7 +16,9 @@ const advice =
   "if it is only for HTTP, let it pass when getType() is 'rpc', or give ScalebusModule the option enhancers: false, which disables all enhancers of all handlers";
 
 /**
- * Logs advice when the enhancers of a handler may have been written only for HTTP. It warns at most once per handler.
+ * Logs advice when the NestJS *enhancers* of a handler for cluster calls or events, that is, its guards, interceptors,
+ * pipes and exception filters, may have been written only for HTTP. Such an enhancer can fail or silently change
+ * results, because it gets no HTTP request. It warns at most once per handler.
  */
 export class EnhancerHints {
   readonly #subject: Subject;

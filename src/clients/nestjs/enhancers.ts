@@ -37,9 +37,13 @@ const statusCodes: Readonly<Record<number, ErrorCode>> = {
   429: 'overloaded',
 };
 
-/** Wraps handlers in the enhancers of NestJS: guards, interceptors, pipes and exception filters. */
+/**
+ * Runs the *enhancers* of NestJS, that is, guards, interceptors, pipes and exception filters, for methods that handle
+ * cluster calls and events. NestJS does not invoke those methods itself, so `ProviderBindings` wraps each one here.
+ */
 export class Enhancers {
   readonly #container: Parameters<typeof ExternalContextCreator.fromContainer>[0];
+  /** The option `globalEnhancers`: true if the application's global enhancers run too. */
   readonly #hasGlobal: boolean;
   /** The option `enhancers`, if the program has given it. */
   readonly #isEnabled: boolean | undefined;

@@ -1,3 +1,7 @@
+/**
+ * Maps the patterns of NestJS microservices to scalebus, for both `ScalebusClient` and `ScalebusServer`. A
+ * `@MessagePattern` becomes a service with the one streaming method `send`, and an `@EventPattern` becomes a topic.
+ */
 import { createHash } from 'node:crypto';
 import { defineService, type MethodDefinition, type ServiceContract, stream } from '../../cluster/rpc/contract.js';
 import { topicSegment } from '../../base/topic.js';

@@ -12,8 +12,9 @@ interface Server {
 }
 
 /**
- * Tracks the open requests of an HTTP server. It does not close the server, because an application may keep serving
- * during its shutdown hooks.
+ * Tracks the open requests of a NestJS application's HTTP server, so that at shutdown the node keeps running until they
+ * have their responses. It does not close the server, because an application may keep serving during its shutdown
+ * hooks.
  */
 export class OpenRequests {
   readonly #responses = new Set<ServerResponse>();

@@ -10,8 +10,9 @@ import type { Enhancers, Handler, Target } from './enhancers.js';
 import { OpenRequests } from './open-requests.js';
 
 /**
- * Connects the decorated providers and controllers to the node. Its methods are called during the lifecycle of the
- * NestJS application.
+ * Registers the providers and controllers of a NestJS application with the node, and ends their handlers at shutdown. A
+ * *binding* is what one `@Subscribe`, `@Respond` or `@Serve` decorator declares. The methods of this class are called
+ * during the lifecycle of the application.
  */
 export class ProviderBindings {
   readonly #node: ClusterNode;
