@@ -40,7 +40,14 @@ const securityHeaders: Readonly<Record<string, string>> = {
   'cache-control': 'no-store',
 };
 
-/** Connects the console to Node's HTTP server, or to any framework that accepts a request listener. */
+/**
+ * Connects the console, the web page and HTTP API of a node, to Node's HTTP server, or to any framework that accepts a
+ * request listener. It converts each request for `ConsoleApp`, and writes the response.
+ *
+ * A *live response* is a stream of server-sent events, and a *viewer* is a client that has one open. Bytes that a
+ * client has not read yet are tracked by a `SlowReader`, which closes the connection if slow clients hold too much
+ * memory.
+ */
 export class HttpListener {
   readonly #app: ConsoleApp;
   readonly #logger: Logger;

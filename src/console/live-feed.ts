@@ -43,12 +43,16 @@ function toEventEnds(atMs: number, { topic, headers, source }: BusEvent): JsonAf
   return [`{"atMs":${atMs},"topic":${toJson(topic)},"value":`, `,${toJson({ headers, source }).slice(1)}`];
 }
 
-/** Returns false when too much waits for a slow viewer. */
+/**
+ * Writes to the viewer's response. Returns false, and writes nothing, if too much is already buffered for a slow
+ * viewer.
+ */
 type Send = (text: string | Uint8Array) => boolean;
 
 /**
- * Sends events and samples to one viewer as server-sent events: `event`, `sample`, and `left-out` with the number of
- * events that were dropped because they came too fast.
+ * Serves one request to `GET /api/live`, with which a *viewer*, such as the console's web page, watches the cluster. It
+ * sends server-sent events: `event` for an event of the bus, `sample` for a periodic snapshot of all nodes, and
+ * `left-out` with the number of events that were dropped because they came too fast.
  */
 export class LiveFeed {
   readonly #parts: FeedParts;

@@ -55,7 +55,10 @@ const pipelinedMax = 8;
 
 let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
 
-/** Creates the parts of a console and connects them. */
+/**
+ * Creates the parts of a console, the web server of a node, and connects them: `app` decides the responses, `listener`
+ * adapts it to HTTP, and `sockets` serves WebSocket clients. `createConsole` loads this file on first use.
+ */
 export async function openConsole(node: ClusterNode, options: ConsoleSettings): Promise<OpenConsole> {
   const entries = [...operations, ...(await loadOperations())];
   const all = entries.filter((entry) => entry.kind === 'operation');

@@ -1,3 +1,7 @@
+/**
+ * The HTTP endpoints that the console declares itself. All others come from the features. In each declaration, `right`
+ * is the permission that it requires, and `answer` is its handler.
+ */
 import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
 import type { BusEvent } from '../cluster/bus/api.js';
 import { boolean, duration, fields } from '../config/kinds.js';

@@ -8,12 +8,18 @@ import type { ConsoleNode } from './console-node.js';
 import type { FleetRecord } from './fleet/fleet-record.js';
 import type { AuditChange } from '../host/audit-log.js';
 
-/** The request of an operation, extended with what only a console provides. */
+/**
+ * The context that the handler of an HTTP endpoint receives. Endpoints of features see only an `OperationRequest`.
+ * Those that the console declares itself also use these members.
+ */
 export interface OwnRequest extends OperationRequest {
   readonly node: ConsoleNode;
   readonly caller: Caller;
+  /** The counters of all nodes. */
   readonly sample: ClusterSample;
+  /** The summary of devices, alarms and backlogs. */
   readonly fleet: FleetRecord;
+  /** The schemas of services and events. */
   readonly schemas: SchemaRounds;
   readonly tokens: ApiTokens;
   readonly operations: readonly Operation[];

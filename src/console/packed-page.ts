@@ -1,4 +1,4 @@
-/** The contents of the page's files, by name. */
+/** The contents of the files of the console's web page, by name. */
 type PackedPage = Readonly<Record<string, string>>;
 
 /**

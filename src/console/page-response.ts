@@ -3,7 +3,7 @@ import { TurnBudget } from '../base/time/turn-budget.js';
 import { refusal } from './error-response.js';
 import { type ConsoleRequest, type PlainResponse, readHeader } from './http-message.js';
 
-/** A file of the web page. */
+/** A file of the console's web page, both plain and compressed. */
 export interface PageFile {
   readonly body: Uint8Array;
   readonly gzip: Uint8Array;
@@ -20,8 +20,8 @@ const types: Readonly<Record<string, string>> = {
 export type ReadPage = () => Promise<ReadonlyMap<string, PageFile>>;
 
 /**
- * Number of waiting requests that resume per turn after the page has loaded. The code of the first responses is still
- * cold, and the port parses further requests in the same turn.
+ * Number of waiting requests that resume per turn of the event loop after the page has loaded. The code of the first
+ * responses is not optimized yet, and the server parses further requests in the same turn.
  */
 const firstResponsesPerTurn = 8;
 

@@ -1,3 +1,7 @@
+/**
+ * Reads and validates the input of an HTTP API request from its query string and its JSON body. A `Shape` declares the
+ * fields that the endpoint accepts.
+ */
 import { formOf, type ResolvedShape, type Shape, unitNameOf } from '../config/field.js';
 import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';

@@ -40,7 +40,12 @@ const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false 
 /** Heap limit of a decoded input. It is about what the JSON body of the other endpoints may take. */
 const inputHeapBytesMax = 16 * 1024 * 1024;
 
-/** Runs the call if the operation of its method admits the caller. See docs/decisions/0054-people-and-scripts.md. */
+/**
+ * Serves `POST /api/relay`, through which the command line calls a service method when it has a login instead of the
+ * cluster key. A method of a built-in service is allowed only if an *operation* declares it. That declaration has the
+ * permission and the audit rule, and its `wire` identifies the method. Any other service needs the permission `call`.
+ * See docs/decisions/0054-people-and-scripts.md.
+ */
 export async function relayCall(call: RelayedCall, request: OwnRequest): Promise<Uint8Array | Live<Uint8Array>> {
   const input = decodeInput(call.input);
   // One encoded byte can become a whole object, so charge the decoded size and not that of the body.

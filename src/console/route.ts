@@ -1,7 +1,10 @@
 import type { Shape } from '../config/field.js';
 import type { Entry, Operation } from '../host/operations/operation.js';
 
-/** The HTTP side of an operation. */
+/**
+ * An endpoint of the HTTP API. It serves one *operation*, the declaration of a request with its inputs, permission and
+ * handler, and says where in an HTTP request each input is.
+ */
 export interface Route {
   readonly method: string;
   /** A path such as `/api/services/{service}`, in which a segment in braces is an input. */
@@ -27,6 +30,7 @@ export function toRoutes(entries: readonly Entry[]): readonly Route[] {
 /** A route that matches a request. */
 export interface FoundRoute {
   readonly route: Route;
+  /** The values of the path's segments in braces, by name. */
   readonly path: Readonly<Record<string, string>>;
 }
 

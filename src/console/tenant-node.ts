@@ -8,8 +8,9 @@ import { notForTenants, type TenantCall } from '../host/operations/tenant-call.j
 import type { ConsoleNode } from './console-node.js';
 
 /**
- * Returns the node as the operations of a tenant see it. Its bus has only the tenant's topics, and it can call only
- * methods that declare a translation for tenants (`TenantCall`).
+ * Isolates the HTTP requests of a tenant's user: returns the node as their handlers see it. Its bus has only the
+ * tenant's topics. It can call only methods whose operation declares a `TenantCall`, which translates the tenant's own
+ * names in the input to cluster-wide names, and the output back.
  */
 export function toTenantNode(node: ConsoleNode, tenant: string, operations: readonly Operation[]): ConsoleNode {
   const { name, state, startup, cluster } = node;

@@ -1,6 +1,9 @@
 import type { Operation } from '../host/operations/operation.js';
 
-/** The operations that carry messages, by HTTP endpoint, or by method if they have none. */
+/**
+ * The API requests that count as *traffic*, because they carry messages instead of administering the cluster. They are
+ * listed by HTTP endpoint, or by service method if they have none.
+ */
 export const trafficOperations: ReadonlySet<string> = new Set([
   'POST /api/publish',
   'POST /api/request',

@@ -12,8 +12,9 @@ interface CachedJson {
 }
 
 /**
- * Caches the JSON of the value that one subscription has serialized, for the other subscriptions that receive the same
- * event. The cache is cleared in a microtask.
+ * Avoids serializing a large event once for each client that watches it. The first subscription stores the JSON of the
+ * value, and the other subscriptions that receive the same event reuse it. `reader` is any object that identifies a
+ * subscription. The cache holds one event, and is cleared in a microtask.
  */
 export class ValueJsonCache {
   #cached: CachedJson | undefined;

@@ -27,8 +27,9 @@ const crowdedKeepAliveMs = 5000;
 const unauthenticatedMax = 1000;
 
 /**
- * Tracks the connections of a console's HTTP server. It determines the client address of each, and limits those that
- * are not authenticated.
+ * Keeps unauthenticated clients from using up the connections of the console, the web server of a node. Each connection
+ * counts against a limit and has a timeout until one of its requests is authenticated (`onLogin`). The class also
+ * determines the client address of a request.
  */
 export class ConsolePort {
   readonly #unauthenticated: UnauthenticatedLimit;

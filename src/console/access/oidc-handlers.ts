@@ -1,3 +1,7 @@
+/**
+ * The two HTTP endpoints with which a browser logs in at the console through an OpenID Connect provider, by the
+ * authorization code flow. Failed attempts are rate-limited by `guesses`.
+ */
 import { ClusterError, errorText } from '../../base/errors.js';
 import { refusal, textResponse } from '../error-response.js';
 import { type ConsoleRequest, type PlainResponse, readHeader } from '../http-message.js';

@@ -33,7 +33,11 @@ const retryMs = 5000;
  */
 const skewChangeMsMax = 15_000;
 
-/** Turns the users of an OpenID Connect provider into callers. */
+/**
+ * Lets the users of an OpenID Connect provider use the console, the web server of a node. It turns an access token or a
+ * browser session into a `Caller`, the identity and permissions of a request, by mapping the user's groups at the
+ * provider to roles of the cluster.
+ */
 export class OidcLogin {
   readonly settings: OidcSettings;
   readonly #parts: OidcParts;
@@ -98,8 +102,9 @@ export class OidcLogin {
   }
 
   /**
-   * Creates the session data of a user. Because of `proof`, consoles without this provider reject the session,
-   * including those of older releases.
+   * Creates the data of a user's browser session. `token` is the secret of the session, and `proof` is an HMAC of it
+   * that identifies this provider. Consoles without this provider therefore reject the session, including those of
+   * older releases.
    */
   toSession({ name, groups }: OidcUser, token: string): SessionUser {
     return { user: { name }, groups, proof: this.#prove(token) };
