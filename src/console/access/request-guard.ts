@@ -35,14 +35,21 @@ export interface GuardParts {
   readonly audit: AuditLog;
   readonly guesses: GuessLimit;
   readonly authenticate: ConsoleAuthenticate | undefined;
-  /** Interval at which a hook is called again to verify the user of an open connection. */
+  /**
+   * Interval at which the user of an open connection is verified again, if a hook of the application has authenticated
+   * it.
+   */
   readonly recheckMs: number;
   readonly needsLogin: () => boolean;
   /** Other origins whose pages may use the API. */
   readonly corsOrigins?: readonly string[] | undefined;
 }
 
-/** How a caller has logged in, which determines how the end of its login is detected. */
+/**
+ * How a caller has logged in, which determines how the end of its login is detected. `hook` means that a function of
+ * the application has authenticated it: `authenticate`, or a login function that checks passwords. `source` is unset
+ * for tokens and for Basic credentials that are checked against a stored hash.
+ */
 interface LoginSource {
   readonly source?: 'hook' | 'cookie';
   /** Checks whether the login has ended, using only this node's state. */
@@ -75,7 +82,10 @@ export class RequestGuard {
     this.#parts = parts;
   }
 
-  /** Returns the caller, or the response that rejects the request. Rejects like `checkPassword`. */
+  /**
+   * Authenticates an HTTP request. Returns the `Caller`, which is the user with its permissions, or else the 401 or 403
+   * response to send. Rejects with `overloaded` after too many wrong passwords or tokens.
+   */
   async admit(request: ConsoleRequest): Promise<Caller | PlainResponse> {
     const found = this.checkSource(request) ?? (await this.findCaller(request)) ?? loginChallenge(request);
     return (found instanceof Caller ? this.checkTenant(found.account) : undefined) ?? found;
@@ -241,7 +251,7 @@ function loginChallenge(request: ConsoleRequest): PlainResponse {
 
 /**
  * CSRF check. Returns an error message if a browser has sent the request from a page of another site, because the
- * browser adds its stored credentials to such requests. Other programs send neither `Sec-Fetch-Site` nor `LoginSource`, and
+ * browser adds its stored credentials to such requests. Other programs send neither `Sec-Fetch-Site` nor `Origin`, and
  * pass.
  */
 function findCrossSiteError(request: ConsoleRequest): string | undefined {

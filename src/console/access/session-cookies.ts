@@ -56,8 +56,9 @@ export interface CookieLogin {
 }
 
 /**
- * Opens, verifies and ends cookie sessions. A cookie holds a token and the name of the node that stores the session
- * (`home`). Any node behind a load balancer can therefore verify it, and a logout applies to all nodes.
+ * Opens, verifies and ends the cookie sessions of users who log in to the web console. A session is stored on the node
+ * at which the user logged in, and the cookie holds a random token and the name of that node (`home`). Any node behind
+ * a load balancer can therefore verify the cookie by calling that node, and a logout applies to all nodes.
  */
 export class SessionCookies {
   readonly #parts: CookieParts;
@@ -90,6 +91,10 @@ export class SessionCookies {
     return toCookie(request, `${token}.${node.name}`, sessionMs / 1000);
   }
 
+  /**
+   * Returns the login of the request's cookie, or `undefined` if there is no valid session. Rejects if the node that
+   * stores the session is still a member but does not respond.
+   */
   async find(request: ConsoleRequest): Promise<CookieLogin | undefined> {
     const { logins, oidc, sessions } = this.#parts;
     const cookie = readCookie(request);

@@ -1,3 +1,7 @@
+/**
+ * The HTTP endpoints with which the console's web page logs a user in and out, by password or through an OIDC provider,
+ * and finds out who is logged in and what that user may do.
+ */
 import { packageVersion } from '../../base/version.js';
 import type { AdminArea } from '../../cluster/access/api.js';
 import type { ConsoleNode } from '../console-node.js';
@@ -14,7 +18,9 @@ export interface SessionInfo {
   readonly needsLogin: boolean;
   readonly node: string;
   readonly version: string;
+  /** The areas that the user may view. An area is a part of the console, such as `devices`. */
   readonly view: readonly AdminArea[];
+  /** The areas in which the user may make changes. */
   readonly manage: readonly AdminArea[];
   readonly maySubscribe: boolean;
   readonly mayPublish: boolean;

@@ -7,7 +7,11 @@ import { type StoredToken, tokenPermissions } from '../../node/logins/stored-tok
 
 const dayMs = 86_400_000;
 
-/** The operations with which users manage their API tokens. */
+/**
+ * The operations with which users manage their API tokens. An API token is a secret for a script, with at most the
+ * permissions of its creator. Each operation defines an HTTP route, the commands that use it, and its handler
+ * (`answer`).
+ */
 export const tokenOperations = [
   defineOperation({
     summary: 'create an API token, which appears only in this response',

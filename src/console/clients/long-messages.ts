@@ -10,7 +10,11 @@ const waitingBytesMax = 268_435_456;
 /** Overhead that is counted for each queued message, in addition to its length. */
 const entryBytes = 4096;
 
-/** Parses the long messages of all WebSocket clients in time slices, one at a time and in order. */
+/**
+ * Keeps a large message of one WebSocket client from blocking the node. `SocketConnection` queues the parsing of such a
+ * message here, as a generator that yields to the event loop every few milliseconds. One instance serves all clients,
+ * and handles their messages one at a time and in order.
+ */
 export class LongMessages {
   /** Serializes long outgoing values. */
   readonly values: LongValues;

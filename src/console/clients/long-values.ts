@@ -1,3 +1,8 @@
+/**
+ * Sends events with large values to WebSocket clients without blocking the event loop. A value is long if it is a
+ * string above `longStringLength`, or an object that was decoded from a large message. Work "in time slices" is a
+ * generator that yields to the event loop every few milliseconds.
+ */
 import type { Clock } from '../../base/clock.js';
 import { ClusterError, readField } from '../../base/errors.js';
 import { toLiveBytes } from '../../base/heap-bytes.js';
@@ -13,7 +18,10 @@ import { joinInSlices } from '../../io/codec/utf8-builder.js';
 import { ValueJsonCache } from '../value-json-cache.js';
 import { ShortEventCache } from './short-event-cache.js';
 
-/** Number of long values that are serialized regardless of their size. Each can take an eighth of the heap. */
+/**
+ * Number of long values that may be in serialization at the same time, regardless of their size. Each can take an
+ * eighth of the heap.
+ */
 const valuesMax = 2;
 /**
  * Heap budget shared by all values beyond `valuesMax`. There is no backpressure to the publisher here, so values that
@@ -81,8 +89,9 @@ export class LongValues {
   }
 
   /**
-   * Returns a promise of the complete message. Messages are assembled for one client per turn. Each is a copy of the
-   * JSON, so the promise rejects if `hasCapacity` returns false in that turn.
+   * Returns a promise of the complete message for one subscription. `reader` is any object that identifies the
+   * subscription, and `id` is the client's id for it. Each message is a copy of the JSON, and one is assembled per turn
+   * of the event loop. The promise rejects if `hasCapacity` then reports that the client's send queue is too long.
    *
    * Returns `undefined` if the caller must serialize the value synchronously: either it is short, or code in this
    * process has created it and may mutate it.

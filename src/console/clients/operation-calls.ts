@@ -16,8 +16,13 @@ export interface OperationCallParts {
 }
 
 /**
- * Authorizes a call to one of the `browserMethods` of a built-in service. Returns `undefined` for any other method.
- * Throws `unauthorized`.
+ * Lets a WebSocket client call a read-only method of a built-in service, which the service lists in `browserMethods`.
+ * Such a method belongs to an operation, the definition of an administrative request with its required permission. The
+ * call is authorized by that permission, and runs through the operation's `relay` function, which restricts the input
+ * and output to what the caller may see.
+ *
+ * Returns `undefined` for any other method, which `SocketSession` then treats as an ordinary service call. Throws
+ * `unauthorized`.
  */
 export function findOperationCall(
   { node: own, clock, operations }: OperationCallParts,

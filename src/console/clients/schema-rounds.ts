@@ -7,8 +7,9 @@ import type { NodeSchemas } from '../../node/guests/node-schemas.js';
 const periodMs = 1000;
 
 /**
- * Fetches the schemas of all nodes, at most once a second. Concurrent callers share the next round instead of the last
- * one, so none gets a stale result.
+ * Fetches the schemas of methods and events from all nodes, for the OpenAPI and AsyncAPI documents that the console
+ * serves. A round is one call to every node, and at most one starts per second. Callers wait for the next round and
+ * share it, so none gets a stale result.
  */
 export class SchemaRounds {
   readonly #node: ConsoleNode;

@@ -1,3 +1,7 @@
+/**
+ * Lets clients of the console call the services of the cluster, over HTTP or WebSocket or from the command line. The
+ * console's node checks the user's permission, and then makes the RPC call on the user's behalf.
+ */
 import { base64ToBytes } from '../../base/base64.js';
 import type { CancelToken } from '../../base/cancel.js';
 import { ClusterError, readField } from '../../base/errors.js';
@@ -18,7 +22,9 @@ export interface AllowedCall {
   readonly isStream: boolean;
   /** Throws `unauthorized` if the user has lost the permission since the call began. */
   check(caller: Caller): void;
+  /** Runs a method that has a single result. */
   once(): Promise<unknown>;
+  /** Runs a stream method, and yields its items. */
   items(cancel: CancelToken): AsyncIterable<unknown>;
 }
 

@@ -11,7 +11,11 @@ export interface ServicePaths {
   readonly schemas: Readonly<Record<string, unknown>>;
 }
 
-/** Describes each method that the caller may call, in the newest version of its service. */
+/**
+ * Builds the part of the console's OpenAPI document that describes the cluster's services: one `POST` path for each
+ * method that the caller may call, in the newest version of its service. `answers` holds the JSON Schemas that the
+ * nodes have sent for their methods.
+ */
 export function describeServices(
   node: ConsoleNode,
   { answers }: NodeResponses<NodeSchemas>,

@@ -6,8 +6,9 @@ import type { BusEvent } from '../../cluster/bus/api.js';
 const cachedLengthMax = 4096;
 
 /**
- * Caches the message of the latest short event. The bus passes the same event object to all subscriptions without
- * captures, and their messages differ only in the id.
+ * Caches the WebSocket message of the latest short event, so that an event for many subscriptions is serialized only
+ * once. The bus passes the same event object to all subscriptions whose pattern captures no part of the topic, and
+ * their messages differ only in the subscription's `id`.
  */
 export class ShortEventCache {
   #event: BusEvent | undefined;

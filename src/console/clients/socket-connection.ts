@@ -50,8 +50,9 @@ export interface ConnectionParts extends Pick<
    */
   readonly firstMessages: TurnBudget;
   /**
-   * Limits the patterns that are expanded from alternatives per turn of the event loop. Hundreds of short subscriptions
-   * can arrive in one turn, each with its cancellation.
+   * Limits how many patterns are expanded per turn of the event loop. A pattern with alternatives expands to one
+   * pattern for each combination, and hundreds of short subscriptions can arrive in one turn, each with its
+   * cancellation.
    */
   readonly expansions: TurnBudget;
   readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource' | 'checkTenant' | 'follow'>;
@@ -78,16 +79,17 @@ const queuedCost = 512;
 const waitingBytesMax = 16 * 1024 * 1024;
 
 /**
- * The connection of one WebSocket client: its login, heartbeat and flow control. `SocketListener` feeds it the socket's
- * events, and after the login a `SocketSession` handles the messages.
+ * The connection of one WebSocket client of the console: its login, heartbeat and flow control. `SocketListener` feeds
+ * it the socket's events, and after the login a `SocketSession` handles the messages.
  *
  * `#phase` is `new` until the `hello` message, then `greeted`, and finally `ended`. `#session` exists once the
- * credentials are accepted, and any earlier second message is a protocol error. The login is checked again on every
- * tick and whenever it may have ended.
+ * credentials are accepted, and any earlier second message is a protocol error. The login is checked again every
+ * `tickMs` and whenever it may have ended.
  *
- * Messages are handled in order. If one is deferred, because it is long or costly or its tenant has used its share,
- * later ones queue behind it and the socket is paused. Messages that were received before the socket closed are still
- * handled.
+ * Messages are handled in order. One is deferred if it is long, if it expands to many patterns, or if its tenant has
+ * used its share of the node's processing time, which is limited so that no tenant can starve the others. Later
+ * messages then queue behind it and the socket is paused. Messages that were received before the socket closed are
+ * still handled.
  *
  * Output is bounded. Above `fullBytes`, events are dropped and streams pause until half of that has drained. Above
  * `waitingBytesMax`, the socket is terminated.
@@ -95,6 +97,7 @@ const waitingBytesMax = 16 * 1024 * 1024;
 export class SocketConnection {
   readonly #parts: ConnectionParts;
   readonly #socket: ClientSocket;
+  /** Called once the login has succeeded, so that the listener stops counting the connection as unauthenticated. */
   readonly #onAdmitted: () => void;
   /** Counts this connection's unsent bytes against the limit of the node, which may terminate the socket. */
   readonly #reader: SlowReader;
@@ -121,8 +124,8 @@ export class SocketConnection {
    */
   #deferredCount = 0;
   /**
-   * Messages that wait for their tenant's turn, and come after those of `#deferredCount`. The socket is paused while
-   * there are any.
+   * Messages that wait until their tenant gets processing time again. They come after those of `#deferredCount`. The
+   * socket is paused while there are any.
    */
   readonly #throttled: Uint8Array[] = [];
   /** True once the socket has closed. Messages that were already received may still be queued. */

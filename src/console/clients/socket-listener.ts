@@ -32,7 +32,11 @@ export interface SocketParts extends Omit<
 /** Maximum number of unauthenticated connections. */
 const unauthenticatedMax = 500;
 
-/** Accepts the WebSocket clients of `/api/socket`. */
+/**
+ * Accepts the console's WebSocket clients at `/api/socket`, through which browsers subscribe, publish and call
+ * services. It checks the origin and the connection limits of each HTTP upgrade, and creates a `SocketConnection`,
+ * which handles the login.
+ */
 export class SocketListener {
   readonly #parts: SocketParts & ConnectionParts;
   readonly #open = new Set<SocketConnection>();
@@ -44,7 +48,8 @@ export class SocketListener {
     noServer: true,
     clientTracking: false,
     maxPayload: 1024 * 1024,
-    // Fragments that follow a message are parsed a turn later, outside the time slice that `limitFrames` enforces.
+    // Bounds the work per message. Fragments that follow a message are parsed in the next turn of the event loop, where
+    // the limit on reading time that `limitFrames` enforces does not apply.
     maxFragments: 1024,
     allowSynchronousEvents: false,
   });

@@ -48,7 +48,8 @@ const lineFeed = 10;
 
 /**
  * The ordered send queue of one WebSocket, used by `SocketConnection`. A message waits here while an earlier one is
- * still being serialized, until the write time slice has room, or while the client is slow.
+ * still being serialized, while the client is slow, or while the write time slice is used up. That slice limits the
+ * time that all sockets together spend writing in one turn of the event loop.
  *
  * The queue is `#entries` followed by `#lines`, and is always written in that order. An entry in the state `due` blocks
  * all later ones. To save heap, short messages are packed into byte arrays, and an event that goes to many
@@ -65,7 +66,7 @@ export class SocketOutbox {
    * The fan-out at the tail of the queue, to which further ids can be added. Undefined if the tail is anything else.
    */
   #openFanOut: FanOut | undefined;
-  /** The event of the last `sendEvent` call. */
+  /** The `afterId` of the last `sendEvent` call, which identifies its event. */
   #afterId = '';
   /** How often `#afterId` has been repeated in a row. */
   #repeats = 0;
@@ -107,8 +108,9 @@ export class SocketOutbox {
   }
 
   /**
-   * Sends `toEventMessage(id, afterId)`. If one event goes to very many subscriptions of this socket, only their ids are
-   * queued, which keeps the work per subscription small. Returns false if it only added an id to an existing entry.
+   * Sends an event to the subscription `id`. `afterId` is the JSON of the message after its `id` field, which is the
+   * same for all subscriptions. If one event goes to very many subscriptions of this socket, only their ids are queued,
+   * which keeps the work per subscription small. Returns false if it only added an id to an existing entry.
    */
   sendEvent(id: number, afterId: string): boolean {
     this.#repeats = afterId === this.#afterId ? this.#repeats + 1 : 0;
@@ -176,6 +178,7 @@ export class SocketOutbox {
     this.#waitingLength = 0;
   }
 
+  /** Writes one entry when the time slice calls it. Returns true if it should be called again for the next entry. */
   readonly #takeTurn = (): boolean => {
     if (this.#stepsLeft === 0) this.#stepsLeft = this.#entries.size + 1;
     if (this.#canWrite()) this.#writeNext();
