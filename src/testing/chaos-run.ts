@@ -6,8 +6,9 @@ import { addCount, type SimOutcome, toOutcome } from './sim-scenario.js';
 export type ChaosFault = 'kills' | 'powerFailures' | 'partitions' | 'losses' | 'clockJumps' | 'stalls';
 
 /**
- * One run of a scenario with whole nodes, for one seed. It owns the cluster, injects faults, and collects the
- * violations that the scenario finds.
+ * The common harness of the simulation scenarios that run whole nodes. One instance is one run of a scenario, whose
+ * random choices all follow from `seed`. It owns the simulated cluster, injects faults, and collects the violations of
+ * guarantees that the scenario finds.
  */
 export class ChaosRun {
   readonly cluster: SimCluster;
@@ -35,7 +36,8 @@ export class ChaosRun {
   }
 
   /**
-   * Advances time until the promise settles. A rejection or a timeout is recorded in `faults`, and the run continues.
+   * Advances time until the promise settles. A rejection or a timeout is recorded in `violations` under the label
+   * `what`, and the result is then `undefined`.
    */
   async attempt<T>(what: string, promise: Promise<T>, maxMs?: number): Promise<T | undefined> {
     try {
@@ -66,7 +68,10 @@ export class ChaosRun {
     }
   }
 
-  /** Counts a clock jump, and calls the function `jumpClock` for this cluster. */
+  /**
+   * Sets the wall clock of a machine about a year ahead or back, and counts that. Returns a function that restores the
+   * clock.
+   */
   jumpClock(name: string): () => void {
     this.count('clockJumps');
     return jumpClock(this.cluster, name, this.random);
@@ -115,7 +120,7 @@ export function jumpClock(cluster: SimCluster, name: string, random: Random): ()
 }
 
 /**
- * Unit of clock jumps, slightly more than an hour. A whole hour is a multiple of every period, so it would not shift
- * the phase of any tick or beat.
+ * Unit of clock jumps, slightly more than an hour. A whole hour is a multiple of every timer period, so it would not
+ * shift the phase of any periodic work.
  */
 const jumpMs = 3_600_137;

@@ -19,11 +19,15 @@ import { MemoryMembership } from './memory-membership.js';
 /** The part of `MemoryLinks` that a node uses. */
 export interface MemoryLinkHub {
   findByAddress(address: string): MemoryLinkNode | undefined;
-  /** Creates a link without notifying the listeners. */
+  /** Creates a temporary link for a single `exchange`. The listeners are not notified of it. */
   joinUntold(left: MemoryLinkNode, right: MemoryLinkNode): MemoryLink;
 }
 
-/** The `Links` of one node in memory. Created by `MemoryLinks.add`. */
+/**
+ * One node's view of an in-memory network for tests, created by `MemoryLinks.add`. It implements `Links`, the interface
+ * through which RPC, the bus and other modules open RSocket streams to other nodes. A link is the one connection
+ * between two nodes.
+ */
 export class MemoryLinkNode implements Links, MemoryLinkOwner {
   readonly id: NodeId;
   readonly role: LinkRole;

@@ -57,11 +57,14 @@ type Frame =
   | { readonly kind: 'cancel'; readonly id: number };
 
 /**
- * One end of an in-memory link. `MemoryLinks` creates the ends in pairs, so that modules above links can be tested
- * without sockets or encoded frames.
+ * One end of an in-memory link, which replaces the RSocket connection between two nodes. `MemoryLinks` creates the ends
+ * in pairs, so that modules above links can be tested without sockets or encoded frames. A link multiplexes streams.
+ * Each side of a stream has a sink, which is the callbacks that receive its items, and credit, which is the number of
+ * items that it may send.
  *
  * An end is up until `end` is called, and never comes up again. Frames are collected in `#unflushed`, flushed after the
- * current turn, and delivered in order after the link's delay. During a cut they wait in `#held`.
+ * current turn of the event loop, and delivered in order after the link's delay. During a cut, which is a simulated
+ * network partition, they wait in `#held`.
  *
  * The class enforces the contract of `Link`: sending without credit throws, borrowed bytes are overwritten after the
  * callback, and a request that was not flushed when the link ended counts as not written.

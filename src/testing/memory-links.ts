@@ -42,9 +42,10 @@ export interface MemoryNode {
 }
 
 /**
- * The links and memberships of many nodes in one process, on one clock, without sockets or encoded frames. It is for
- * tests and simulations of the modules above links. It enforces the contract of `Links`, and can delay, congest, cut
- * and drop each link.
+ * The links and memberships of many nodes in one process, on one clock, without sockets or encoded frames. A link is
+ * the one connection between two nodes, and this class replaces the real ones in tests and simulations of the modules
+ * above them, such as RPC and the bus. It enforces the contract of `Links`, such as sending only with the credit that
+ * the receiving side has granted, and can delay, congest, cut and drop each link.
  */
 export class MemoryLinks {
   readonly #clock: Clock;
@@ -169,7 +170,7 @@ export class MemoryLinks {
     return [...this.#nodes.values()].find((node) => node.address === address);
   }
 
-  /** Creates a link without notifying the listeners, for `exchange`. */
+  /** Creates a temporary link for a single `exchange`, without notifying the listeners. Returns the end of `left`. */
   joinUntold(left: MemoryLinkNode, right: MemoryLinkNode): MemoryLink {
     const leftEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(right, left), left, this.#rules);
     const rightEnd = new MemoryLink(this.#nextLinkId++, this.#toPeer(left, right), right, this.#rules);

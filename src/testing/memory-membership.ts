@@ -4,12 +4,15 @@ import { Listeners, type Unlisten } from '../base/listeners.js';
 import type { NodeId } from '../base/ids.js';
 import type { DigestSource, LinkEvidence, Member, MemberEvent, Membership } from '../cluster/membership/api.js';
 
-/** A membership that a test controls, for tests of the modules above it. */
+/**
+ * A fake `Membership` for tests of the modules above it. It runs no gossip: the test decides with `update` which nodes
+ * join, fail or leave.
+ */
 export class MemoryMembership implements Membership {
   readonly #listeners = new Listeners<MemberEvent>();
   readonly #members = new Map<string, Member>();
   readonly #sources = new Map<string, DigestSource>();
-  /** The evidence that links have reported, in order, except that of the kind `heard`. */
+  /** What the links have reported about the liveness of other nodes, in order, except reports of the kind `heard`. */
   readonly evidence: LinkEvidence[] = [];
   #self: Member;
 
@@ -81,7 +84,10 @@ export class MemoryMembership implements Membership {
     this.#listeners.tell(event);
   }
 
-  /** Gives this node the table digests of another one, like a round of gossip. */
+  /**
+   * Passes the digests of another node to this one, like a round of gossip. A digest summarizes a replicated table, so
+   * that a node can detect that its replica is out of date.
+   */
   receiveDigests(other: MemoryMembership): void {
     for (const [name, source] of other.#sources) {
       this.#sources.get(name)?.heard(other.#self, source.own());

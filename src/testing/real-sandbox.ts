@@ -16,7 +16,10 @@ export interface Sandboxed {
   readonly isOver: boolean;
   /** Runs the next event. */
   step(): void;
-  /** Returns the source location of the program code that is running, if the run records locations. */
+  /**
+   * Returns the source location of the program code that is running, if the run records locations. It is stored as the
+   * `place` of a timer, for the failure report.
+   */
   findSourceLine(): string | undefined;
   /** Reports that a process has used real I/O, which cannot be simulated. */
   onRealIo(owner: SimProcess, what: string): void;
@@ -78,12 +81,13 @@ const realIo: Readonly<Record<string, string>> = {
 let active: Sandbox | undefined;
 
 /**
- * Runs unmodified application code in simulated time, for `exploreFaults`.
+ * Runs unmodified application code in simulated time, for `exploreFaults`, which tests a user's program on a simulated
+ * cluster. All its nodes share one real process, and a `SimProcess` stands for the process of one of them.
  *
  * The events of the simulation run in batches. During a batch, `Date`, `performance.now`, `Math.random` and
  * `randomUUID` are replaced, and an async hook turns new timers and immediates into simulated events and reports real
- * I/O. The hook also tags each promise with the simulated process that created it, so that work is attributed to the
- * right process after an `await`.
+ * I/O. The hook also tags each promise with the simulated process that created it (its owner), so that work is
+ * attributed to the right process after an `await`.
  *
  * No real event can occur within a batch, which keeps runs deterministic. Between two batches nothing is replaced, so
  * the test runner works normally.
@@ -282,6 +286,10 @@ function replaceGlobals(sandbox: Sandbox): () => void {
   };
 }
 
+/**
+ * Replaces a method, and returns a function that restores it. During a batch, `simulated` is called instead, with
+ * `real` to run the original call and `self` as its `this`.
+ */
 function replace(
   target: object,
   name: string,

@@ -1,3 +1,8 @@
+/**
+ * The two ways in which the simulator yields to the real Node.js event loop between simulated events, so that the
+ * promise callbacks of the code under test can run.
+ */
+
 /* oxlint-disable no-restricted-globals, no-restricted-properties -- the one place that lets real promises run between simulated events */
 
 const settled = Promise.resolve();

@@ -4,9 +4,11 @@ import { addCount, chooseSeeds, type SimOutcome, type SimScenario, trySeed } fro
 import { simScenarios } from './sim-scenarios.js';
 
 /**
- * The command `npm run sim -- [scenario...] --from N --seeds N`. It runs the seeds in sequence, and prints a command
- * that reproduces each failure. The exit code is 1 if a seed failed. Without a scenario, it runs all of them. `--twice`
- * runs each seed twice and compares the fingerprints.
+ * The command `npm run sim -- [scenario...] --from N --seeds N`, which searches for bugs by deterministic simulation. A
+ * scenario runs a part of the product under random faults and checks its guarantees, and a seed is the number that
+ * determines one such run. The command runs the seeds in sequence, and prints a command that reproduces each failure.
+ * The exit code is 1 if a seed failed. Without a scenario, it runs all of them. `--twice` runs each seed twice and
+ * compares the fingerprints, which are hashes over all events, to detect nondeterminism.
  */
 const usage = `npm run sim -- [scenario...] [--from N] [--seeds N] [--part K/N] [--twice] [--json]
 

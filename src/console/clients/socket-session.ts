@@ -22,7 +22,9 @@ import { findTrace } from '../../host/operations/trace-headers.js';
 
 export interface SessionParts extends OperationCallParts {
   readonly audit: Pick<AuditLog, 'record'>;
+  /** The metric that counts the events that clients have missed. */
   readonly dropped: Counter;
+  /** The client's address, for the audit log. */
   readonly from: string;
   /** Counts the resources of the connection against its user's quotas. */
   readonly holding: Holding;
@@ -30,9 +32,12 @@ export interface SessionParts extends OperationCallParts {
   readonly caller: () => Caller;
   /** Sends a message, given as an object or as its JSON (a string or UTF-8 bytes). */
   readonly send: (message: object | string) => void;
-  /** See `SocketOutbox.sendEvent`. */
+  /** Sends an event to the subscription `id`. `afterId` is the cached JSON of the message after its `id` field. */
   readonly sendEvent: (id: number, afterId: string) => void;
-  /** See `SocketOutbox.sendLater`. */
+  /**
+   * Reserves a position in the send queue for a message that is still being serialized. `standIn` is sent instead if
+   * the promise rejects, or if the connection ends first.
+   */
   readonly sendLater: (text: Promise<Uint8Array>, standIn: object) => void;
   readonly longValues: LongValues;
   /**
@@ -245,6 +250,10 @@ export class SocketSession {
     await subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).catch(() => this.#recordGap(id, undefined));
   }
 
+  /**
+   * Sends an event to the subscription `id`, or records a gap. `reader` identifies the subscription in the JSON caches
+   * that all clients share.
+   */
   #deliver(id: number, event: BusEvent, reader: object): void {
     const { caller, isFull } = this.#parts;
     if (!caller().principal.allows('receive', event)) return;

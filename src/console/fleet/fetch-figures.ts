@@ -11,7 +11,10 @@ import { fetchLegacyFigures } from './legacy-figures.js';
 const services = ['devices', 'mqtt', 'rules', 'bridges', 'streams'].map((name) => `scalebus.${name}`);
 const timeoutMs = 5000;
 
-/** Fetches the figures of all contributing nodes. Never rejects. */
+/**
+ * Fetches the figures for the console's fleet overview, which are counts such as connected devices and active alarms,
+ * from each contributing node. The result has `undefined` for a node that did not respond. Never rejects.
+ */
 export async function fetchFigures(rpc: RpcApi, { clock, logger }: { clock: Clock; logger: Logger }): Promise<Round> {
   const [atMs, nowMs] = [clock.wallMs(), clock.now()];
   const names = new Set(services.flatMap((name) => rpc.instances(name).map(({ node }) => node)));

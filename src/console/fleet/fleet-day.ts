@@ -18,8 +18,9 @@ export interface DayColumns {
 }
 
 /**
- * The figures of the last 24 hours. This is a ring buffer with one slot per minute of the day, held in memory and
- * stored in the data directory.
+ * The last 24 hours of the fleet's figures, which are cluster-wide totals such as connected devices and active alarms.
+ * `FleetRecord` adds one sample per minute, called a minute here, and the console draws its charts from them. This is a
+ * ring buffer with one entry per minute of the day, held in memory and stored in the data directory.
  */
 export class FleetDay {
   readonly #store: StateStore | undefined;

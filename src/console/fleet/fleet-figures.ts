@@ -1,3 +1,8 @@
+/**
+ * The figures of the fleet are the cluster-wide totals that the console shows about devices and their data, such as
+ * connected devices and undelivered messages. This file adds them up from the values of the single nodes, and selects
+ * those that a user may see.
+ */
 import type { AdminArea } from '../../cluster/access/api.js';
 import type { PermissionHolder } from '../../host/operations/operation-request.js';
 import type { NodeFigures } from '../../node/summary/node-figures.js';
@@ -32,6 +37,7 @@ export interface Round {
   readonly nodes: ReadonlyMap<string, NodeFigures | undefined>;
 }
 
+/** The area of the console whose `view` permission a user needs for each figure. */
 const areas: readonly (readonly [Figure, AdminArea])[] = [
   ['devices', 'devices'],
   ['connections', 'clients'],
@@ -46,8 +52,8 @@ const areas: readonly (readonly [Figure, AdminArea])[] = [
 export const figureNames: readonly Figure[] = areas.map(([figure]) => figure);
 
 /**
- * Sums the figures of a round. A sum is omitted if any node's share is missing, because it would look like a loss of
- * devices.
+ * Sums the figures of all nodes. `before` is an earlier round, from which the rate `reports` is calculated. A sum is
+ * omitted if any node's value is missing, because it would look like a loss of devices.
  */
 export function roundToFigures(round: Round, before: Round | undefined): FleetFigures {
   const shareOf = (figure: Figure, node: string, own: NodeFigures): number | undefined =>

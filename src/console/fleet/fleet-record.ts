@@ -25,9 +25,12 @@ const cacheMs = 2000;
 const copyTimeoutMs = 2000;
 
 /**
- * Provides the figures of the fleet, now and for the last 24 hours. The first `recordersMax` consoles sample all nodes
- * once a minute, and every console copies minutes from the others on demand. See
- * docs/decisions/0086-record-of-the-fleet.md.
+ * Provides the figures of the fleet to the console, now and for the last 24 hours. The figures are cluster-wide totals,
+ * such as connected devices and active alarms. A round is one query of all nodes for their values, and a minute is the
+ * recorded result of one round.
+ *
+ * The first `recordersMax` nodes with a console run a round once a minute, and every console copies minutes from the
+ * others on demand. See docs/decisions/0086-record-of-the-fleet.md.
  */
 export class FleetRecord {
   readonly #node: Pick<HostNode, 'name' | 'parts'>;

@@ -7,8 +7,9 @@ import { figureMetrics, type NodeFigures } from '../../node/summary/node-figures
 const legacyConsumersMetric = 'scalebus_consumer_waiting';
 
 /**
- * Derives the figures of an older node from its statistics. Such a node sums all states of a bridge, and counts a
- * bridge's queue as a consumer, so those two figures are unknown if its bridge metric is not zero.
+ * Derives an older node's figures (its counts of devices, alarms and backlogs for the console's fleet overview) from
+ * its general statistics. Such a node sums all states of a bridge, and counts a bridge's queue as a consumer, so those
+ * two figures can be unknown if its bridge metric is not zero.
  */
 export async function fetchLegacyFigures(
   rpc: RpcApi,
