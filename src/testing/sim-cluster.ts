@@ -1,3 +1,8 @@
+/**
+ * The entry point for tests that run a whole cluster in one process, on a simulated clock, network and disks. Time only
+ * advances in `settle`, `until` and `pass`. The `seed` of a simulation determines all its random choices, and is
+ * unrelated to the `seeds` of a node, which are the addresses at which it joins.
+ */
 import { crc32 } from 'node:zlib';
 import { addressToText } from '../base/address.js';
 import { adaptLogger } from '../io/nodejs/choose-logger.js';

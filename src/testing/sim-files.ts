@@ -3,7 +3,13 @@ import type { DiskSpace, FileEntry, Files, OpenFile } from '../io/storage/files.
 import type { SimDisk } from './sim-disk.js';
 import { SimFile } from './sim-file.js';
 
-/** The data directory on a simulated disk, as one process sees it. */
+/**
+ * The `Files` interface of the storage layer on a simulated disk, so that the real storage code can be tested against
+ * crashes and disk faults. It is the data directory as one process sees it.
+ *
+ * Each call runs through `SimDisk.perform`, which adds latency and passes `share`, the fraction of the call that takes
+ * effect. It is 1 unless the process is killed during the call.
+ */
 export class SimFiles implements Files {
   readonly #disk: SimDisk;
 

@@ -1,3 +1,7 @@
+/**
+ * Fault injection for the simulated network. An edge here is the direction from one machine to another, as in a graph.
+ * A dial is an attempt to open a connection, and a stream is the data of a connection.
+ */
 import type { ArrivalKind, DialFate, NetworkConditions } from '../io/transport/network-conditions.js';
 import { drawUnit, type Random } from '../base/random.js';
 import type { SimHost } from './simulator-host.js';

@@ -1,3 +1,9 @@
+/**
+ * A test double for `Placement`, which in a cluster assigns each key to the node that owns its state and routes calls
+ * to that node. A role is one kind of keys, such as the objects of one type, with the handler for their calls. Its keys
+ * are hashed into slots, which are the units that move between nodes, and a record is the stored value of one key.
+ * Here, one node owns everything and nothing is replicated.
+ */
 import { after, type Clock } from '../base/clock.js';
 import { ClusterError } from '../base/errors.js';
 import { keyToSlot } from '../state/placement/machine/key-slot.js';

@@ -125,7 +125,10 @@ function assertSomeStepDone({ stepsDone, stepErrors }: RunResult): void {
   }
 }
 
-/** Shrinks the plan of a failed run, runs it again with its story recorded, and returns the error to report. */
+/**
+ * Shrinks the plan of a failed run to the steps and faults that matter, runs it again while recording its story (the
+ * timeline for the report), and returns the error to throw.
+ */
 async function explain(found: RunResult, failure: Failure, settings: RunSettings, isReplay: boolean): Promise<unknown> {
   if (failure.isFinal === true) return failure.error;
   const runAgain = (plan: Plan, recordsStory = false): Promise<RunResult> =>

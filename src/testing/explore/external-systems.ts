@@ -6,14 +6,19 @@ import type { ProgramTime, ProgramTimer, SimProcess } from './program-time.js';
 import { errorToLine, type StoryLine, formatValue } from './story.js';
 
 type Callback = (...args: unknown[]) => unknown;
+/** The simulated process that makes a call, and the source location (`place`) of that call in the program. */
 type Caller = Pick<ProgramTimer, 'owner' | 'place'>;
 
 /** Callbacks from the external systems to their `ProgramRun`. */
 export interface ExternalsHooks {
   findCaller(): Caller;
   runAs(owner: SimProcess, work: () => unknown): unknown;
-  /** Consumes a fault of this kind that is armed for the node's next call. Returns false if there is none. */
+  /**
+   * Consumes a fault of this kind that is armed for the node's next call. Returns false if there is none. `refuse`
+   * fails the call without an effect, and `lose` drops the response after the work is done.
+   */
   takesFault(node: string, kind: 'lose' | 'refuse'): boolean;
+  /** Adds a line to the story, which is the timeline that is printed for a failed run. */
   record(describe: () => Omit<StoryLine, 'atMs'>): void;
   onActivity(owner: SimProcess): void;
   onThrown(system: string, error: unknown): void;
@@ -25,7 +30,11 @@ interface ExternalCall extends Caller {
   readonly run: () => unknown;
 }
 
-/** Puts the fakes of a test, such as its database, behind a simulated network with latency and faults. */
+/**
+ * Puts the fakes of an `exploreFaults` test, such as its database, behind a simulated network with latency and faults.
+ * `wrap` returns a proxy whose methods are asynchronous, like those of a real client. The fake itself survives when a
+ * node is killed, so the test can check what the program has done to it.
+ */
 export class ExternalSystems {
   readonly #time: ProgramTime;
   readonly #hooks: ExternalsHooks;

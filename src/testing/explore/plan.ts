@@ -1,3 +1,8 @@
+/**
+ * The plan of one run of `exploreFaults`: when each step of the test's workload is called, and which faults hit which
+ * nodes. This file draws the parts of a plan at random, converts a plan to and from the replay string, and shrinks a
+ * failing plan to a minimal one.
+ */
 import { pickRandom, type Random } from '../../base/random.js';
 
 /**
