@@ -14,6 +14,7 @@ export interface NodesHooks {
   /** Checks whether a program has to expect this error during a fault. */
   isExpected(error: unknown): boolean;
   onEnd(process: SimProcess): void;
+  /** Adds a line about the node `name` to the timeline that is printed if the run fails. */
   record(name: string, text: string, isFault?: boolean): void;
   fail(name: string, what: string, error: unknown): void;
 }
@@ -21,7 +22,11 @@ export interface NodesHooks {
 /** Delay before a node whose start or setup has failed is restarted, as by a process manager. */
 const restartMs = 1000;
 
-/** Starts the simulated processes of a program's nodes, injects faults into them, and restarts them afterwards. */
+/**
+ * Manages the nodes of the user's program during one run of `exploreFaults`. It starts the simulated process of each
+ * node, runs the node's setup (the test's function that installs the program on it), injects the planned faults, and
+ * restarts the processes that they end.
+ */
 export class ProgramNodes {
   readonly #cluster: SimCluster;
   readonly #time: ProgramTime;
@@ -30,7 +35,10 @@ export class ProgramNodes {
   readonly #stopping = new Set<SimProcess>();
   /** The nodes that are partitioned. A name appears once for each active cut. */
   readonly #cut: string[] = [];
-  /** The `lose` and `refuse` faults that wait for the next call or response of their node. */
+  /**
+   * The armed faults, which take effect at the next call or response of their node. `refuse` fails a call to an
+   * external system, and `lose` drops a response after the work is done.
+   */
   readonly #armed: Fault[] = [];
   readonly #names: readonly string[];
   #busyUntilMs = 0;
@@ -124,6 +132,7 @@ export class ProgramNodes {
     this.#armed.length = 0;
   }
 
+  /** Partitions a node from all others for `forMs`. `text` describes that in the timeline. */
   cut(name: string, text: string, forMs: number): void {
     const { faults } = this.#cluster.network;
     this.#hooks.record(name, `${text} for ${forMs / 1000} s`, true);

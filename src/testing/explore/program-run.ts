@@ -23,7 +23,10 @@ export interface RunSettings {
   readonly signal: AbortSignal | undefined;
   /** The kinds of faults that the run draws at random and adds to its plan. */
   readonly drawn?: readonly FaultKind[];
-  /** Records the story. This is costly, because it takes a stack trace for each timer and call. */
+  /**
+   * Records the story, which is the timeline that a failure prints. This is costly, because it takes a stack trace for
+   * each timer and call.
+   */
   readonly recordsStory?: boolean;
 }
 
@@ -67,15 +70,16 @@ const aimedFaultsMax = 3;
 const faultOffsetMs = 0.437;
 
 /**
- * One run of an application on a simulated cluster, with one plan. `exploreFaults` creates one for each seed, and for
- * each attempt to shrink a plan.
+ * One run of a user's program on a simulated cluster. `exploreFaults` creates one for each seed, and for each attempt
+ * to shrink a failing plan. The plan says when each step of the test's workload is called and which faults hit which
+ * nodes. The test supplies a setup function for each node, an invariant `always`, and a final check `atEnd`.
  *
  * A run starts the nodes and their setups, executes the steps and faults of the plan, waits `settleMs` after the last
  * of them, and then checks `atEnd`. After the setups, `always` is checked on each activity of the program and every
  * `checkMs`. The first failure ends the run.
  *
- * A run can also draw faults, some in advance and some just after the program has done something. All faults are
- * collected in `#faults`, so that the resulting plan reproduces the run without drawing.
+ * A run can also draw faults at random, some in advance and some just after the program has done something (aimed
+ * faults). All faults are collected in `#faults`, so that the resulting plan reproduces the run without drawing.
  */
 export class ProgramRun implements Sandboxed {
   readonly time: ProgramTime;
@@ -156,6 +160,7 @@ export class ProgramRun implements Sandboxed {
     };
   }
 
+  /** Runs the next event of the simulator, for the sandbox. This is not a step of the workload. */
   step(): void {
     this.time.running = this.time.world;
     this.#cluster.simulator.step();
@@ -203,8 +208,8 @@ export class ProgramRun implements Sandboxed {
       Math.max(startMs + lastMs, nodes.busyUntilMs, ...this.#faults.map(({ atMs }) => startMs + atMs)) +
       this.#settings.settleMs -
       time.nowMs;
-    // The last `idleDelayMs` are a separate sleep and are never skipped, so work that a skip has passed over can run before
-    // the final check.
+    // `ProgramTime` skips idle time. The last `idleDelayMs` are a separate sleep that is never skipped, so that work
+    // that became due during a skip can run before the final check.
     while (leftMs() >= 1) await time.sleep(leftMs() >= idleDelayMs + 1 ? leftMs() - idleDelayMs : leftMs());
     this.#aim.left = 0;
     nodes.disarm();

@@ -30,8 +30,10 @@ const periodMsMax = 60_000;
 export const idleDelayMs = periodMsMax + 1000;
 
 /**
- * The time of the program: the time of the simulator plus the idle time that was skipped. Skipping lets a test cover
- * days without simulating the periodic work of the nodes.
+ * The time that a user's program sees under `exploreFaults`: the time of the simulator plus the idle time that was
+ * skipped. When nothing has happened for `idleDelayMs`, a skip jumps ahead to the program's next timer, or to work that
+ * a node has announced with `Clock.expect`. This lets a test cover days without simulating the periodic work of the
+ * nodes.
  *
  * During a skip, all machines behave as if suspended. Their wall clocks advance and their monotonic clocks do not, so
  * no lease expires and no probe is late.

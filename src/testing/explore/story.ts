@@ -1,3 +1,7 @@
+/**
+ * Formats the story of a failed `exploreFaults` run: the timeline of steps, calls and faults that is printed in the
+ * error, with the source lines of the user's program.
+ */
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { inspect, stripVTControlCharacters } from 'node:util';

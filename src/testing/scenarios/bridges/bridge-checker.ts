@@ -1,16 +1,23 @@
+/**
+ * The checks of the `bridge` simulation scenario, in which a bridge forwards events to external MQTT servers during
+ * faults.
+ */
 import type { BridgeCounters } from '../../../features/bridges/api.js';
 import type { Arrival } from './sim-target.js';
 
-/** Checks that no counter is negative, and that `taken` is the sum of the others. */
+/**
+ * Checks that no counter of a bridge is negative, and that each message that it has accepted (`taken`) is counted
+ * exactly once as delivered, waiting, in flight or dropped.
+ */
 export function addsUp({ taken, delivered, waiting, inFlight, dropped }: BridgeCounters): boolean {
   const terms = [delivered, waiting, inFlight, ...Object.values(dropped)];
   return terms.every((term) => term >= 0) && taken === terms.reduce((sum, term) => sum + term);
 }
 
 /**
- * Checks the arrivals of messages whose payloads are increasing numbers, and returns the violations. Every promised
- * message must arrive, and must have one unique id. With `keepsOrder`, the first arrivals on each topic must be in
- * order.
+ * Checks the messages that have arrived at the servers, whose payloads are increasing numbers, and returns the
+ * violations. The numbers in `promised`, whose publish was confirmed, must all arrive. A message may be repeated, but
+ * must keep its unique id. With `keepsOrder`, the first arrivals on each topic must be in order.
  */
 export function findArrivalViolations(
   arrivals: readonly Arrival[],

@@ -7,7 +7,11 @@ import { type Arrival, SimTarget, targetFaults } from './sim-target.js';
 import { ChaosRun } from '../../chaos-run.js';
 import { pickRandom } from '../../../base/random.js';
 
-/** A bridge to three MQTT servers, which fail together with the nodes. The seed selects one of `kinds`. */
+/**
+ * Simulates a bridge that queues events on disk and forwards them to one of three external MQTT servers (the targets),
+ * while both the servers and the nodes fail. Every event whose publish was confirmed must arrive. The seed selects one
+ * of `kinds`.
+ */
 export const bridgeScenario: SimScenario = {
   name: 'bridge',
   summary:
@@ -17,7 +21,8 @@ export const bridgeScenario: SimScenario = {
 
 /**
  * The variants of the scenario. `alone` is one node with power failures. `copies` is three nodes, of which one is
- * killed. `both` and `one` are three nodes with partitions, and that value of `when_split`.
+ * killed. `both` and `one` are three nodes with network partitions, and name the bridge's `when_split` option: whether
+ * both sides of a partition keep sending, or only one.
  */
 const kinds = ['alone', 'copies', 'both', 'one'] as const;
 
@@ -31,7 +36,7 @@ class BridgeRun {
   /** The values whose publish was confirmed, and which must therefore arrive. */
   readonly #promised = new Set<number>();
   #published = 0;
-  /** Number of times that the counters of a part were checked. */
+  /** Number of times that the counters of one of the bridge's queues (`parts`) were checked. */
   #sums = 0;
 
   constructor(seed: number) {

@@ -25,7 +25,11 @@ export interface Arrival {
   readonly packet: IPublishPacket;
 }
 
-/** An MQTT server on a simulated machine, as the target of a bridge. It shares no packet code with the bridge. */
+/**
+ * An external MQTT server on a simulated machine, to which a bridge under test sends its messages. It records each
+ * message that it accepts in the shared list `arrivals`, and can be made to fail. It shares no packet code with the
+ * bridge.
+ */
 export class SimTarget {
   readonly name: string;
   readonly logins: IConnectPacket[] = [];

@@ -4,8 +4,9 @@ import { findWillViolations } from './sessions-checker.js';
 import { SimMqttClient } from './sim-mqtt-client.js';
 
 /**
- * Clients that check two orderings of a broker: a will must precede the messages of its device's next connection, and a
- * new subscriber must not miss a change of a retained message.
+ * The MQTT clients with which the `sessions` simulation scenario checks two orderings of the broker. A device's will,
+ * which the broker publishes when its connection breaks, must precede the messages of its next connection. And a new
+ * subscriber must not miss a change of a retained message.
  */
 export class OrderClients {
   /** A device that publishes its state on a retained topic, and a subscriber of that topic. */
@@ -80,7 +81,7 @@ export class OrderClients {
           filters: at < 2 ? ['order/#'] : [topic, `order/${this.#seed}/state`],
         }),
     );
-    // A slow link lets a subscription overtake the changes on their way to the owner of their slot.
+    // A slow link lets a subscription overtake the changes on their way to the node that stores the retained message.
     const slowNode =
       findRandom(
         this.#random,

@@ -1,3 +1,8 @@
+/**
+ * The checks of the `sessions` simulation scenario, in which MQTT clients move between brokers that fail. Each function
+ * compares what clients have received with the guarantees of MQTT, and returns one sentence for each violation.
+ */
+
 /** A message that a client has published. Its payload is unique. */
 export interface SentMessage {
   readonly payload: string;
@@ -17,8 +22,8 @@ export interface DeliveryGuarantees {
 }
 
 /**
- * Compares the payloads that a receiver got with the messages that were sent to it, both in order. Returns one sentence
- * for each violation.
+ * Compares the payloads that a subscriber got with the messages that were sent to it, both in order. `receiver` is its
+ * name in the violations.
  */
 export function findDeliveryViolations(
   receiver: string,

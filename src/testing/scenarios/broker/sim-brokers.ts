@@ -19,7 +19,11 @@ import { SimCluster } from '../../sim-cluster.js';
 import { read } from '../../../config/read.js';
 import { brokerMetrics } from '../../../features/broker/broker-metrics.js';
 
-/** Whole nodes on simulated machines, each with an MQTT broker on port 1883. */
+/**
+ * A simulated cluster for tests of the MQTT broker: whole nodes, each with a broker on port 1883. The brokers hash
+ * client ids and retained topics into slots. Each slot has an owner node, which stores its sessions and retained
+ * messages, and a replica on another node.
+ */
 export class SimBrokers {
   readonly cluster: SimCluster;
   /** Opens the device gateway of a broker. Set it before the first node starts. */
@@ -38,7 +42,7 @@ export class SimBrokers {
     this.#options = options;
   }
 
-  /** True if every node sees all others, and each slot has one owner and a complete follower. */
+  /** True if every node sees all others, each slot has one owner and a complete replica, and no slot is moving. */
   get isStable(): boolean {
     const { running } = this.cluster;
     if (running.some((name) => this.cluster.node(name).members().length !== running.length)) return false;
