@@ -12,13 +12,15 @@ export interface MarkedValue {
 /**
  * Checks the guarantees of the event bus in a simulation, as a black box. A scenario reports each publish, receipt,
  * delivery and loss report to it, and calls `checkLosses` at the end. Violations are collected in `faults`. Publishers
- * are identified by their generation (`life`), written as `NODE@EPOCH`.
+ * are identified by their generation (`life`), which is one process of a node from its start to its end, written as
+ * `NODE@EPOCH`.
  *
  * Each delivery is checked immediately: the event must have been published, match the subscription, arrive only once,
  * and be in order for its publisher.
  *
  * An event is expected at every matching subscription that its publisher knew of. If it is missing at the end, the loss
- * must have been reported: in the receipt, by a gap, by the sender, or by the subscription's overflow policy.
+ * must have been reported: in the receipt that `publish` returned, by a gap notification to the subscriber, by the
+ * sending node, or by the subscription's overflow policy.
  */
 export class BusChecker {
   readonly faults: string[] = [];
@@ -34,8 +36,10 @@ export class BusChecker {
    * Records that an event is about to be published. This must come first, because subscriptions on the same node get
    * the event before the receipt exists.
    *
-   * `known` lists the lanes, as `shared NODE` or `lane N NODE`, to the nodes that the publisher knows to be interested.
-   * A receipt says nothing about other nodes. Whether the publisher should have known them is checked at the end.
+   * `known` lists the lanes to the nodes that the publisher knows to be interested. A lane is an ordered channel of
+   * events to one node: `shared NODE` serves its ordinary subscriptions, and `lane N NODE` serves one lossless
+   * subscription. A receipt says nothing about other nodes. Whether the publisher should have known them is checked at
+   * the end.
    */
   willPublish(value: MarkedValue, topic: string, known: ReadonlySet<string>): void {
     const expected = this.#subscriptions.filter(

@@ -28,7 +28,7 @@ export const busScenario: SimScenario = {
 const names = ['n0', 'n1', 'n2', 'n3'];
 const steps = 150;
 
-/** One generation of a node, identified by `life` as `NODE@EPOCH`. */
+/** One process of a node, from its start to its restart. `life` identifies it as `NODE@EPOCH`. */
 interface BusHost {
   readonly life: string;
   readonly bus: ClusterBus;
@@ -110,7 +110,8 @@ class BusRun {
   #publishBurst(name: string): void {
     const host = this.#host(name);
     const count = this.#random.below(10) === 0 ? 600 : 1 + this.#random.below(20);
-    // The lanes can be cached, because a burst runs in one turn, in which the node learns nothing about its peers.
+    // The lanes (the channels to the nodes that subscribe to a topic) can be cached, because a burst runs
+    // synchronously, so the node learns nothing new about its peers.
     const lanes = new Map<string, ReadonlySet<string>>();
     for (let index = 0; index < count; index += 1) {
       const topic = pickRandom(this.#random, everyTopic);

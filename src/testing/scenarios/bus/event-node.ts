@@ -7,7 +7,10 @@ import type { Interest } from './interest-checker.js';
 import { RandomSubscriptions, type SubscriptionSettings } from './random-subscriptions.js';
 import { everyTopic, linkedTo } from './event-views.js';
 
-/** One generation of a node in the `events` scenario, with its subscriptions. */
+/**
+ * The state that the `events` simulation scenario keeps for one generation of a node, which is one process from its
+ * start until it is killed or stopped.
+ */
 export class EventNode {
   readonly node: ClusterNode;
   /** The generation, as `NODE@EPOCH`. */
@@ -18,6 +21,7 @@ export class EventNode {
   /** Number of requests and confirmations that have not settled. */
   open = 0;
   readonly subscriptions: RandomSubscriptions;
+  /** This node's subscriptions that belong to a group, each with the checker of that group. */
   members: { readonly subscription: BusSubscription; readonly group: GroupChecker; readonly member: CheckedMember }[] =
     [];
 

@@ -12,10 +12,10 @@ import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../si
 import type { SubscriptionSettings } from './random-subscriptions.js';
 
 /**
- * The event bus of whole nodes under faults, followed by a quiet period. No event may arrive twice, without a matching
- * subscription, or out of order. Each missing event must be explained by a receipt, a gap, the sender's report or an
- * overflow policy. A group's event reaches one member. Requests settle in time. At the end, all nodes agree on which
- * node subscribes to which events.
+ * Simulates the event bus of whole nodes under faults, followed by a quiet period. No event may arrive twice, without a
+ * matching subscription, or out of order. Each missing event must be explained by the receipt that `publish` returned,
+ * a gap reported to the subscriber, the sender's report or an overflow policy. An event for a subscription group
+ * reaches one member. Requests settle in time. At the end, all nodes agree on which node subscribes to which events.
  */
 export const eventScenario: SimScenario = {
   name: 'events',
@@ -44,8 +44,8 @@ class EventRun {
    */
   readonly #floodEvents: number;
   /**
-   * Overflow policy of the group members. In every fourth seed they are slow and lossless, each with its own lane from
-   * each node.
+   * Overflow policy of the group members. In every fourth seed they are slow and lossless (`block`). Each node then
+   * sends to each member on a separate lane, which is a channel of events with its own flow control.
    */
   readonly #groupOverflow: OverflowPolicy;
   readonly #rules: SubscriptionSettings;
@@ -210,7 +210,7 @@ class EventRun {
   #publish(host: EventNode): void {
     const draw = this.#random.below(40);
     const count = draw === 0 ? this.#floodEvents : draw < 4 ? 1500 : 1 + this.#random.below(30);
-    // The known lanes cannot change within this turn.
+    // The publisher's routes cannot change during this synchronous burst, so they are read once.
     const known = new Map(everyTopic.map((topic) => [topic, knownLanes(host.node.bus, topic)]));
     for (let index = 0; index < count; index += 1) {
       const topic = pickRandom(this.#random, everyTopic);
@@ -265,6 +265,10 @@ class EventRun {
     });
   }
 
+  /**
+   * Tracks a request or confirmation, which must settle within `requestMs`. `then` receives its result, and `what`
+   * names it in violations.
+   */
   #watch<T>(host: EventNode, what: string, promise: Promise<T>, then: (value: T) => void): void {
     host.open += 1;
     const dueMs = this.#cluster.simulator.now() + requestMs;

@@ -1,3 +1,7 @@
+/**
+ * Reads a bus's routing state for the `bus` and `events` simulation scenarios, whose checkers only expect an event
+ * where its publisher knew of a subscriber. A generation is one process of a node, written as `NODE@EPOCH`.
+ */
 import { groupStrategies } from '../../../cluster/bus/api.js';
 import type { BusLinkInfo } from '../../../cluster/bus/link-info.js';
 import type { EventBus } from '../../../cluster/bus/event-bus.js';
@@ -5,7 +9,11 @@ import type { EventBus } from '../../../cluster/bus/event-bus.js';
 /** The topics that events are published on. */
 export const everyTopic: readonly string[] = ['/a', '/a/b', '/a/c', '/b/a', '/b/a/c', '/c/b/a', '/c/d', '/d'];
 
-/** The lanes that a node would use for an event on a topic, as `shared NODE` or `lane N NODE`, for `BusChecker`. */
+/**
+ * Returns the lanes that a node would use for an event on a topic, for `BusChecker`. A lane is an ordered channel of
+ * events to one node: `shared NODE` serves its ordinary subscriptions, and `lane N NODE` serves one lossless
+ * subscription.
+ */
 export function knownLanes(bus: Pick<EventBus, 'explain'>, topic: string): ReadonlySet<string> {
   const known = new Set<string>();
   for (const { node, because } of bus.explain(topic).nodes) {

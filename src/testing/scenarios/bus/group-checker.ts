@@ -21,7 +21,9 @@ export interface CheckedMember {
 export type ReportedLosses = (from: string, to: string) => number;
 
 /**
- * Checks the deliveries to one subscription group. Processes are identified as `NODE@EPOCH`.
+ * Checks the deliveries to one subscription group in a simulation. A group is a set of subscriptions, its members, of
+ * which the publisher chooses one for each event. Processes are identified as `NODE@EPOCH`, in fields named `life`.
+ * Violations are collected in `faults`.
  *
  * Each event must reach at most one member. If it reached none, the loss must be explained: either by a report about
  * the chosen node (a drop, a gap, an unknown or refused delivery), or because a killed process held the event. Each
@@ -60,7 +62,7 @@ export class GroupChecker {
 
   /** Records that a publisher was killed while the process `to` had not yet acknowledged `inFlight` of its events. */
   publisherDied(lifetime: string, to: string, inFlight: number): void {
-    // A lane preserves order, so the events in flight are the most recent ones.
+    // Events between two nodes stay in order, so those in flight are the most recent ones.
     for (const event of this.#listPending(lifetime, to).toReversed().slice(0, inFlight)) event.diedWithPublisher = true;
   }
 

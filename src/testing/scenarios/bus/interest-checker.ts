@@ -8,7 +8,10 @@ export interface Interest {
   readonly sendsTo: readonly string[];
 }
 
-/** Reports each node whose routing for a topic differs from the actual subscribers. */
+/**
+ * Checks at the end of a bus simulation that the nodes' routing tables have converged: each node must send a topic to
+ * exactly the other nodes that subscribe to it. Returns one sentence for each difference.
+ */
 export function findInterestErrors(interests: readonly Interest[]): readonly string[] {
   return interests.flatMap(({ node, topic, sendsTo }) => {
     const subscribers = interests.filter((other) => other.topic === topic && other.node !== node && other.wants);

@@ -25,6 +25,7 @@ export interface SubscriptionSettings {
 
 /** The node process that owns the subscriptions. */
 export interface SubscriptionOwner {
+  /** Identifies the process, as `NODE@EPOCH`. */
   readonly life: string;
   readonly bus: BusApi;
   /** The processes to which this one has a link, as `NODE@EPOCH`. */
@@ -33,7 +34,8 @@ export interface SubscriptionOwner {
 }
 
 /**
- * Creates, updates and stops random non-group subscriptions on one node process, and reports each step to the checker.
+ * The subscriber workload of the bus simulations. It creates, updates and stops random non-group subscriptions on one
+ * node process, and reports each step to the `BusChecker`, which verifies that they get the right events.
  */
 export class RandomSubscriptions {
   entries: readonly RandomSubscription[] = [];
@@ -84,7 +86,8 @@ export class RandomSubscriptions {
           : { onDropped: (count: number) => settings.count?.('policyDrops', count) }),
       },
     );
-    // The lane of a lossless subscription has the same number as its id.
+    // A lossless subscription receives its events on a channel of its own (a lane), which has the same number as the
+    // subscription's id.
     if (overflow === 'block') checked.useLane(`lane ${subscription.id.replace('subscription-', '')}`);
     checked.dropped = (): number => subscription.stats.dropped;
     checked.received = (): number => subscription.stats.received;
@@ -110,8 +113,8 @@ export class RandomSubscriptions {
   }
 
   /**
-   * Waits for readiness again where a newly linked node is not yet known to have a subscription. Nodes that had no link
-   * when it was announced learn of it later.
+   * Repeats the wait for `ready` for each subscription that a newly linked node may not know yet. A node that had no
+   * link when the subscription was announced learns of it later.
    */
   reconfirm(): void {
     const linked = this.#owner.linked();

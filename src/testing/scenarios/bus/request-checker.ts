@@ -4,8 +4,9 @@ import { ClusterError } from '../../../base/errors.js';
 const lateMaxMs = 1000;
 
 /**
- * Checks the requests and confirmations of running nodes: each must settle soon after its deadline at the latest, with
- * its own response or a `ClusterError`.
+ * Checks the calls of `bus.request` and `bus.publishConfirmed` in the `events` simulation scenario. Each must settle no
+ * later than shortly after its deadline, with its own response or a `ClusterError`. Violations are collected in
+ * `faults`.
  */
 export class RequestChecker {
   readonly faults: string[] = [];

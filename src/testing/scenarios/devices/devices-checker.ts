@@ -1,9 +1,15 @@
+/**
+ * The checks of the `devices` simulation scenario, in which devices move between failing nodes while commands are sent
+ * to them. The result of each command must match what really happened at the device. Watchers (callers of
+ * `devices.watch`) and the stored device records must end with the true online state.
+ */
 import type { DeviceStatus } from '../../../features/devices/api.js';
 
 /** The result of a command, together with what actually happened during it. */
 export interface ObservedCommand {
   /** The command name, which selects the device's behaviour: `answer`, `refuse`, `ignore` or `hang-up`. */
   readonly name: string;
+  /** A unique number that is sent as the command's input, and that the device echoes in its response. */
   readonly token: number;
   /** The status or failure reason that the caller received. */
   readonly result: string;

@@ -15,8 +15,9 @@ import {
 import { type SimDevice, SimFleet } from './sim-fleet.js';
 
 /**
- * Devices connect, disconnect and move while nodes are killed, stopped, restarted and partitioned. One run in four has
- * replication.
+ * Simulates devices that connect, disconnect, move and receive commands while nodes are killed, stopped, restarted and
+ * partitioned. Each command's result must match what happened at the device, and in the end every watcher and device
+ * record must show which devices are really online. One run in four has replication.
  */
 export const devicesScenario: SimScenario = {
   name: 'devices',
@@ -38,7 +39,10 @@ class DevicesRun {
   readonly #up = new Set<ClusterNode>();
   readonly #connections: SimDevice[] = [];
   readonly #seen = new Map<ClusterNode, DeviceStatus[]>();
-  /** Commands without a result yet: the calling node by command token. */
+  /**
+   * The calling node of each command that has no result yet, by token. A token is the unique number that a command has
+   * as its input.
+   */
   readonly #open = new Map<number, ClusterNode>();
   readonly #ended: Omit<ObservedCommand, 'received'>[] = [];
   readonly #counts: Record<string, number> = {};

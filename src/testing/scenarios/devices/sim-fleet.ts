@@ -37,7 +37,10 @@ export function createTimedProtocol(): DeviceProtocol {
   };
 }
 
-/** Gateways on simulated nodes, and devices that connect to them without a network. */
+/**
+ * Simulated devices for tests, with a real gateway on each simulated node. A gateway is the part of a node that turns
+ * device messages into events and delivers commands. The devices call it directly, without a network or MQTT.
+ */
 export class SimFleet {
   readonly cluster: SimCluster;
   /** The input of each command that reached a device. */
@@ -108,6 +111,7 @@ export class SimDevice implements DeviceClient {
   readonly remote = '10.0.0.1:1';
   readonly user = undefined;
   readonly node: ClusterNode;
+  /** Why the connection was closed, or `undefined` while it is open. */
   end: DisconnectReason | undefined;
   readonly #fleet: SimFleet;
   #handlers: DeviceClientHandlers | undefined;
@@ -133,6 +137,7 @@ export class SimDevice implements DeviceClient {
     return this;
   }
 
+  /** Sends `value` as JSON at QoS 0, on the topic `product/id/<kind>`. */
   say(kind: string, value: unknown): this {
     const payload = textToBytes(JSON.stringify(value));
     if (this.end === undefined) {

@@ -1,8 +1,10 @@
 import type { StreamEvent } from '../../../state/streams/api.js';
 
 /**
- * Tracks every record that was appended at one edge, and checks the hub's stream against them. The value of a record is
- * its number.
+ * The checker of the `edge` simulation scenario. An edge is a remote node that stores records in its own stream and
+ * forwards them to a central cluster, the hub. This class tracks every record that was appended at one edge, and checks
+ * that the hub's stream has each acknowledged one exactly once and in order, unless restoring a disk backup has erased
+ * it. The value of a record is its number.
  */
 export class EdgeChecker {
   readonly #edge: string;

@@ -7,8 +7,9 @@ import { EdgeChecker } from './edge-checker.js';
 import { ChaosRun } from '../../chaos-run.js';
 
 /**
- * Edges append records while the hub, the edges and the network fail. At the end, the hub must have every acknowledged
- * record exactly once, in order.
+ * Simulates edges, which are remote nodes that store records in a local stream and forward them to a central cluster,
+ * the hub. The edges append records while the hub, the edges and the network fail. At the end, the hub must have every
+ * acknowledged record exactly once, in order.
  */
 export const edgeScenario: SimScenario = {
   name: 'edge',
@@ -20,6 +21,7 @@ export const edgeScenario: SimScenario = {
 const edges = ['e1', 'e2'] as const;
 const hubs = ['h1', 'h2'] as const;
 const retentions: readonly StreamRetention[] = [{}, { untilAcknowledged: true }, { events: 5 }, { ageMs: 1000 }];
+/** The faults that `ChaosRun.inject` injects. Those in `diskFaults` are implemented here. */
 const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'clockJumps', 'stalls'] as const;
 const diskFaults = ['backups', 'restores', 'fullDisks'] as const;
 const chaosSteps = 12;

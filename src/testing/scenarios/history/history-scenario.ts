@@ -12,7 +12,11 @@ import type { HistoryStore } from '../../../features/history/history-store.js';
 import { findHistoryErrors, type SeenHistory } from './history-checker.js';
 import { neverCancelled, runSimPartitions, SimHistoryCounts } from './sim-history.js';
 
-/** Writes late and duplicate readings to an embedded history, while its leader fails in the middle of writing pages. */
+/**
+ * Simulates the embedded history, which is the built-in time-series store for the values that devices report
+ * (readings). It writes late and duplicate readings, while the history's leader node fails in the middle of writing
+ * pages of data to its disk. Queries must return each acknowledged reading exactly once.
+ */
 export const historyScenario: SimScenario = {
   name: 'history',
   weight: 25,
@@ -41,6 +45,10 @@ class HistoryRun {
   readonly #sent: Reading[] = [];
   readonly #removed = new Set<string>();
   readonly #startMs: number;
+  /**
+   * Number of partitions into which the history divides its devices. The fault `partitions` is unrelated, and isolates
+   * a node.
+   */
   readonly #partitions: number;
   #isSending = true;
 
