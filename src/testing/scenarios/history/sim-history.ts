@@ -1,3 +1,7 @@
+/**
+ * Helpers for scenarios and tests that run the embedded history on a simulated node. The embedded history is the
+ * built-in time-series store for the values that devices report.
+ */
 import { CancelSource, type CancelToken } from '../../../base/cancel.js';
 import { hostOf } from '../../../host/host-of.js';
 import type { HostNode } from '../../../host/host-node.js';
@@ -33,7 +37,7 @@ export function runSimHistory(
   return runEmbeddedStore(hostOf(node), toSettings(settings));
 }
 
-/** Like `runSimHistory`, with a number of partitions. */
+/** Like `runSimHistory`, but divides the devices among `count` partitions, each with its own leader. */
 export function runSimPartitions(
   node: Pick<HostNode, 'parts'>,
   count: number,

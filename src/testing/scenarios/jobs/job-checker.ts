@@ -3,7 +3,14 @@ import type { JobRun, JobStatus } from '../../../features/jobs/api.js';
 /** The fields of an attempt that the checker reads. `isHeld` is read when the next attempt begins. */
 export type CheckedAttempt = Pick<JobRun, 'id' | 'attempt' | 'token' | 'isHeld'>;
 
-/** Checks every start and attempt of the runs of one job. The job's handler must return its fencing token. */
+/**
+ * The checker of the `jobs` simulation scenario. A job is work that any one of several nodes does. A run is one
+ * execution of it, started under an id, and an attempt is one call of the handler for that run. An attempt must not
+ * begin early or while an earlier one still holds the run (`isHeld`), and must have a higher fencing token.
+ *
+ * The job's handler must return its fencing token, so that `ended` can verify that the result is that of the last
+ * attempt. Violations are collected in `faults`.
+ */
 export class JobChecker {
   readonly faults: string[] = [];
   readonly #started = new Set<string>();

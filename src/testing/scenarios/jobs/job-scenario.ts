@@ -13,8 +13,10 @@ import { JobPaths } from '../../../features/jobs/job-records.js';
 import { JobChecker } from './job-checker.js';
 
 /**
- * Three workers on a registry that delays commits and loses their responses. With an odd seed the workers have data
- * directories, so the runs move to a stream.
+ * Simulates three worker nodes that execute the runs of one job (a run is one execution, with its retries), while they
+ * are killed, paused and partitioned. A client starts and cancels runs, and `JobChecker` verifies that only one worker
+ * has a run at a time. The registry, which stores the runs, delays commits and loses their responses. With an odd seed
+ * the workers have data directories, so the runs move from the registry to a stream.
  */
 export const jobScenario: SimScenario = {
   name: 'jobs',

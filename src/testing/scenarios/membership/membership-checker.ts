@@ -42,7 +42,9 @@ interface Observer {
 }
 
 /**
- * Checks the events and member lists of all nodes in a simulated cluster.
+ * Checks the SWIM membership events and member lists of all nodes in a simulated cluster. An epoch identifies one start
+ * of a node. An incarnation is a counter within an epoch, which only the node itself raises, for example to refute a
+ * suspicion.
  *
  * For each node process (an observer), the checker builds a model of the member list from the events that the process
  * emits. Each event must be a legal status transition, must not go back in epoch or incarnation, and must agree with
@@ -79,9 +81,9 @@ export class MembershipChecker {
   }
 
   /**
-   * Checks the member list of a running node. Call it from that node's event loop. Changes made by a call are emitted
-   * in the next turn, so a mismatch between the list and the events counts only if it persists through two calls of
-   * `later`.
+   * Checks the member list of a running node. Call it from that node's event loop. `later` must run its argument in a
+   * later turn of that loop. A change of the list is only emitted as an event in the next turn, so a mismatch between
+   * the two counts only if it persists for two more turns.
    */
   poll(watched: WatchedMembership, later: (poll: () => void) => void): void {
     this.#truth.recordAll();
@@ -171,7 +173,7 @@ export class MembershipChecker {
 
   /**
    * Compares the member list with the events so far. On a mismatch, returns false in the mode `doubt`, and records a
-   * violation in the mode `reportViolation`.
+   * violation in the mode `blame`.
    */
   #checkTable(observer: Observer, onMismatch: 'doubt' | 'blame'): boolean {
     const { name, watched, beliefs } = observer;

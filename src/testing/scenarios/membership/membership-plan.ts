@@ -21,11 +21,12 @@ export const disturbances = [
 export type Disturbance = (typeof disturbances)[number];
 
 /**
- * The parameters of one run, drawn from its seed. Each run omits some kinds of disturbance, which finds bugs that a mix
- * of all kinds hides.
+ * The parameters of one run of the `membership` simulation scenario, which tests SWIM gossip under faults. They are
+ * drawn from the run's seed. Each run omits some kinds of disturbance, which finds bugs that a mix of all kinds hides.
  */
 export interface MembershipPlan {
   readonly nodes: number;
+  /** The network faults between each pair of machines, such as loss and delay. */
   readonly edge: Partial<EdgeFaults>;
   readonly eventCostMs: number;
   /** Largest amount by which a clock runs fast or slow. */
@@ -34,7 +35,10 @@ export interface MembershipPlan {
   readonly stepMaxMs: number;
   readonly stallMaxMs: number;
   readonly metadataMaxBytes: number;
-  /** If true, some nodes restart with a reset clock, and so with an epoch that is far too low. */
+  /**
+   * If true, some nodes restart with a reset clock. Their epoch, which should be higher at each start, is then far too
+   * low.
+   */
   readonly forgetsTime: boolean;
   readonly kinds: readonly Disturbance[];
 }

@@ -21,14 +21,15 @@ export interface MembershipRunOptions {
 }
 
 /**
- * One run of the membership scenario, for one seed. It has three phases:
+ * One run of the `membership` simulation scenario, which tests that nodes agree by SWIM gossip on who is alive. It has
+ * three phases:
  * 1. Start all nodes of a random `MembershipPlan`.
  * 2. Inject the plan's disturbances at random times.
  * 3. Heal the network. Within `convergenceMs`, each running node must list exactly the running nodes as alive. That
  *    must still hold after `stableMs`, and gossip updates must then stop.
  *
- * Throughout the run, `MembershipChecker` checks every event, and polls each node's member list every `pollIntervalMs`. Node
- * names and machines are tracked separately, because a restarted node may move to another machine.
+ * Throughout the run, `MembershipChecker` checks every event, and polls each node's member list every `pollIntervalMs`.
+ * Node names and machines are tracked separately, because a restarted node may move to another machine.
  */
 export class MembershipRun {
   readonly plan: MembershipPlan;
@@ -201,7 +202,10 @@ export class MembershipRun {
     });
   }
 
-  /** Reports random link evidence to a node's membership, whether or not it is true. */
+  /**
+   * Reports to a node's membership that a connection to a random member was refused, reset, closed or heard from, as
+   * the link layer would. The report need not be true.
+   */
   #report(host: string): void {
     const kinds: readonly LinkEvidence['kind'][] = ['refused', 'reset', 'closed', 'heard'];
     const kind = findRandom(this.#random, kinds) ?? 'heard';

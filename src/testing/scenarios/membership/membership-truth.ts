@@ -16,8 +16,9 @@ interface NodeTruth {
 }
 
 /**
- * The ground truth of a run: all processes of all nodes, with their epochs, incarnations and announced metadata. No
- * node's view of a member may contradict it.
+ * The ground truth against which `MembershipChecker` compares what the nodes of a simulation believe about each other.
+ * It records all processes of all nodes, with their epochs, incarnations and announced metadata. An epoch identifies
+ * one start of a node, and an incarnation is a counter within it that only the node itself raises.
  */
 export class MembershipTruth {
   readonly #nodes = new Map<string, NodeTruth[]>();

@@ -1,13 +1,19 @@
 import type { SwimMembership } from '../../../cluster/membership/swim-membership.js';
 import type { Member, MemberEvent } from '../../../cluster/membership/api.js';
 
-/** The checker's view of one process of a node. Tests substitute a broken one to verify that the checker detects it. */
+/**
+ * What `MembershipChecker` reads from the SWIM membership of one node process in a simulation. Tests substitute a
+ * broken implementation to verify that the checker detects it.
+ */
 export interface WatchedMembership {
   readonly self: Member;
   /** True from when the node is up until it begins to leave. */
   readonly isUp: boolean;
+  /** Number of failed or departed members that the node still remembers. */
   readonly goneCount: number;
+  /** Number of updates that the node is still spreading by gossip. */
   readonly updateCount: number;
+  /** The node's Lifeguard health score. It is 0 for a healthy node, and higher is worse. */
   readonly healthScore: number;
   /** Reads a counter of the state machine. */
   count(name: 'refuted-self' | 'stalled' | 'suspicion-held' | 'life-replaced' | 'reconnect-tried'): number;

@@ -1,3 +1,9 @@
+/**
+ * The cluster of the `placement` simulation scenario. Placement assigns each key to one node, which stores its record
+ * and handles its calls. A role is one kind of keys with its handler. Its keys are hashed into slots, and each slot has
+ * an owner and followers that hold its replicas. A strict role never has two owners for a slot, while a non-strict one
+ * continues on both sides of a partition and merges the records afterwards.
+ */
 import { must } from '../../../base/assert.js';
 import { pickRandom, type Random } from '../../../base/random.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';

@@ -1,6 +1,10 @@
 /**
- * Checks each response against all earlier ones. Each record is a list of numbers, and each change appends a unique
- * number, so lost, duplicated and resurrected changes are visible.
+ * The checker of the `placement` simulation scenario. Placement hashes keys into slots, and gives each slot one owner
+ * node that stores its records and handles its calls. The tested set of keys (the role) is either strict, so that a
+ * slot never has two owners, or continues on both sides of a partition and merges afterwards.
+ *
+ * This class checks each response against all earlier ones. Each record is a list of numbers, and each change appends a
+ * unique number, so lost, duplicated and resurrected changes are visible.
  */
 export class PlacementChecker {
   readonly faults: string[] = [];

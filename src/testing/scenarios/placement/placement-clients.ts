@@ -4,7 +4,11 @@ import { findRandom } from '../../../base/random.js';
 import { textToBytes } from '../../../base/text.js';
 import { bytesToList, type PlacedCluster, type PlacedNode, roleName } from './placed-cluster.js';
 
-/** Clients on all nodes that read, change and delete records, and report their responses to the checker. */
+/**
+ * The workload of the `placement` simulation scenario: clients on all nodes that read, change and delete records
+ * through `placement.call`, which routes each call to the node that owns its key. A record is a list of numbers, and a
+ * change appends a unique one. The responses are reported to the `PlacementChecker`.
+ */
 export class PlacementClients {
   readonly #cluster: PlacedCluster;
   /** Keys with exactly one confirmed change. The only further operation on them is a deletion. */

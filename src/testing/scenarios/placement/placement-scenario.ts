@@ -5,8 +5,10 @@ import { PlacementClients } from './placement-clients.js';
 import { diskSchedules, schedules } from './placement-schedules.js';
 
 /**
- * Runs complete nodes with one placement role. Consecutive seeds cover all schedules with all cluster configurations.
- * In a third of the runs, a second schedule follows. Runs with data directories end with a disk fault.
+ * Tests placement, which assigns each key to an owner node and replicates its record, on complete nodes that serve one
+ * set of keys. A run applies a schedule, which is a scripted sequence of faults, while clients make calls. Consecutive
+ * seeds cover all schedules with all cluster configurations. In a third of the runs, a second schedule follows. Runs
+ * with data directories end with a disk fault.
  */
 export const placementScenario: SimScenario = {
   name: 'placement',

@@ -10,7 +10,9 @@ export type Schedule = (cluster: PlacedCluster, clients: PlacementClients) => Pr
 
 /**
  * The fault schedules of the placement scenario, by name. Each targets rules of `docs/internals/placement.md`, which
- * its comment states.
+ * its comment states. Placement hashes the keys of a role (one kind of keys) into slots. Each slot has an owner node,
+ * and followers that hold its replicas. A strict role claims its slots in the registry so that they never have two
+ * owners, while a non-strict one continues on both sides of a partition and merges afterwards.
  *
  * The scenario starts a schedule on a stable cluster while `PlacementClients` make calls, and waits for the cluster to
  * stabilize afterwards. A schedule only injects faults: `PlacementChecker` detects the violations from the responses. A
@@ -39,7 +41,9 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     if (cluster.nodes.size < 2 || cluster.random.below(2) === 0) await cluster.start(name);
   },
 
-  /** A new node whose only seed dies must not open empty slots. */
+  /**
+   * A new node whose only seed (the node through which it joins) dies must not take over slots as if they were empty.
+   */
   async seedDies(cluster, clients) {
     const { faults } = cluster.sim.network;
     const { spare } = cluster;
