@@ -22,7 +22,7 @@ interface LabDisk {
   snapshot: RaftSnapshot | undefined;
   /** The entries after the snapshot. */
   entries: RaftEntry[];
-  /** Pending writes, in order. */
+  /** Pending writes, in order. `store` applies a write to the disk, and `done` notifies the machine. */
   waiting: { readonly store: () => void; readonly done: () => void }[];
   isBusy: boolean;
 }
@@ -50,12 +50,12 @@ export interface LabConditions {
 }
 
 /**
- * A test harness for `RaftMachine` alone, without the registry on top. The Raft scenario and tests use it to crash,
- * pause and disconnect voters.
+ * A test harness for `RaftMachine` alone, the I/O-free Raft implementation on which the registry is built. The Raft
+ * scenario and tests use it to crash, pause and disconnect voters, which are the members of the Raft group.
  *
- * The lab takes the place of the driver. It gives each machine a disk that completes writes in order after random
- * delays, a timer, and a network that loses, duplicates and delays messages according to `conditions`. Call a machine only
- * through `use`, which then flushes it and resets its timer.
+ * The lab replaces the production code that does the I/O (the driver). It gives each machine a disk that completes
+ * writes in order after random delays, a timer, and a network that loses, duplicates and delays messages according to
+ * `conditions`. Call a machine only through `use`, which then flushes it and resets its timer.
  *
  * A voter is running, paused (its callbacks are queued until it resumes) or down (only its disk remains). A
  * `RaftChecker` sees each leader, granted vote and applied entry, and adds violations to `faults`.

@@ -5,8 +5,10 @@ import { checkLinearizable, type HistoryCall, type RegisterCall, registerModel }
 export type CheckedLock = Pick<RegistryLock, 'token' | 'isHeld'>;
 
 /**
- * Checks what the clients of a registry observed: keys are linearizable, one lock is exclusive and fenced, and watches
- * skip no revision. Each written value must be unique.
+ * Checks what the clients of the registry, the cluster's consistent key-value store, have observed in a simulation.
+ * Keys must be linearizable, and watches must skip no revision (the number of a commit). The one lock that the clients
+ * use must have one holder at a time, and a write with an outdated fencing token must be refused. Each written value
+ * must be unique.
  */
 export class RegistryChecker {
   readonly faults: string[] = [];

@@ -16,8 +16,9 @@ import { SimChannels } from './sim-channels.js';
 import { testClientOptions } from '../../registry-test-client.js';
 
 /**
- * Runs the production registry servers and clients on simulated machines and disks. Gossip and links are omitted to
- * keep runs short.
+ * A test harness that runs the production servers and clients of the embedded registry on simulated machines and disks.
+ * The registry is a key-value store that its servers, the voters, replicate by Raft. Gossip and links are omitted to
+ * keep runs short, and `SimChannels` carries the messages instead.
  */
 export class RegistryLab {
   readonly simulator: Simulator;

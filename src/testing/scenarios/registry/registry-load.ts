@@ -20,8 +20,8 @@ export interface LoadClient {
 const paths = ['/load/keys/a', '/load/keys/b'] as const;
 
 /**
- * A workload of clients that read, write, compare-and-set, lock and watch, and report to a `RegistryChecker`. Each
- * written value is unique.
+ * The workload of the `registry` simulation scenario: clients of the cluster's key-value store that read, write,
+ * compare-and-set, lock and watch, and report to a `RegistryChecker`. Each written value is unique.
  */
 export class RegistryLoad {
   readonly counts = { reads: 0, writes: 0, conflicts: 0, unknown: 0, refused: 0, locks: 0, fenced: 0, snapshots: 0 };

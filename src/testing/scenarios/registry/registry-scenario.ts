@@ -7,7 +7,11 @@ import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../si
 import { RegistryLab } from './registry-lab.js';
 import { RegistryLoad } from './registry-load.js';
 
-/** Clients read, write, lock and watch while voters and clients fail. */
+/**
+ * Simulates the embedded registry, a key-value store that its servers (the voters) replicate by Raft. Clients read,
+ * write, lock and watch while voters and clients fail. What they observe must be linearizable, and the voters must
+ * agree at the end.
+ */
 export const registryScenario: SimScenario = {
   name: 'registry',
   summary:

@@ -14,8 +14,9 @@ interface ChannelEnd {
 }
 
 /**
- * Channels between simulated machines, with no links underneath. As with TCP, messages are held during a cut and arrive
- * late.
+ * The transport of `RegistryLab`. A channel is an ordered, two-way stream of messages to a registry server. These
+ * channels run directly on the simulated network, without the RSocket links of real nodes. As with TCP, messages are
+ * held during a network cut and arrive late.
  */
 export class SimChannels {
   /** The processes that accept channels, by machine. */
@@ -41,7 +42,8 @@ export class SimChannels {
 
   /**
    * Breaks all channels of a machine. Messages in flight to the machine are lost, while those that it has sent may
-   * still arrive.
+   * still arrive. With `isKilled`, the machine also stops accepting channels. Otherwise its process is notified that
+   * they have closed.
    */
   reset(host: string, isKilled: boolean): void {
     if (isKilled) this.servers.delete(host);

@@ -10,7 +10,12 @@ export interface RolloutLimits {
 /** The actual outcome for a device. `had` means that it had the target version from the start. */
 export type DeviceOutcome = 'updated' | 'had' | 'failed';
 
-/** Checks a rollout from the point of view of its devices, with no knowledge of its leaders. */
+/**
+ * Checks a simulated rollout, which is a firmware update of many devices in stages called waves. An order is the
+ * message that tells one device to update. It is open until the device reports the new version or a failure, and at
+ * most `atOnce` may be open. The checker sees only what the devices see, with no knowledge of the nodes that lead the
+ * rollout. Violations are collected in `faults`.
+ */
 export class RolloutChecker {
   readonly faults: string[] = [];
   /** The largest number of devices that had an open order concurrently. */

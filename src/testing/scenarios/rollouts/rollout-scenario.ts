@@ -19,7 +19,11 @@ export interface RolloutPlan {
   readonly isBadFirmware: boolean;
 }
 
-/** A rollout whose leader is killed twice, each time while orders are in flight. */
+/**
+ * Simulates a rollout, which is a firmware update of many devices in stages called waves. One node, the leader, sends
+ * each device an order to update, with at most `atOnce` orders open. The leader is killed twice, each time while orders
+ * are in flight, and its successor must continue correctly.
+ */
 export const rolloutScenario: SimScenario = {
   name: 'rollouts',
   summary:

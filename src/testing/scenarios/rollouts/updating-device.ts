@@ -23,8 +23,9 @@ const slowMs = 70_000;
 const networkMs = 5;
 
 /**
- * A simulated device of the JSON protocol that installs firmware updates. It restarts between its last progress event
- * and reporting the new version.
+ * A simulated device for tests of firmware rollouts, which speaks the JSON device protocol. When it gets an order,
+ * which is the command `firmware` with the version to install, it reacts according to its `habit` and reports to the
+ * checker. It restarts between its last progress event and reporting the new version.
  */
 export class UpdatingDevice {
   readonly name: string;

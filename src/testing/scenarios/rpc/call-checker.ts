@@ -7,16 +7,20 @@ export interface CallLeftovers {
   readonly nodes: readonly { readonly name: string; readonly made: number; readonly served: number }[];
   /** Number of open streams, counted at both ends. */
   readonly streams: number;
+  /** Number of stream items that were sent although the receiving side had not requested them. */
   readonly itemsWithoutCredit: number;
 }
 
 /** How late a call may settle. A deadline that falls just after a timer tick is noticed at the next one. */
 const lateMaxMs = 25;
 
-/** Checks that calls settle in time, run at most once, deliver stream items in order, and leak nothing. */
+/**
+ * The checker of the `calls` simulation scenario. It checks that RPC calls settle in time, run at most once, deliver
+ * stream items in order, and leak nothing. Violations are collected in `faults`.
+ */
 export class CallChecker {
   readonly faults: string[] = [];
-  /** How often each non-idempotent job ran. */
+  /** How often the non-idempotent method ran for each call, by the call's unique number (`job`). */
   readonly #ran = new Map<number, number>();
   readonly #now: () => number;
 

@@ -34,7 +34,10 @@ export interface MemoryRpcNode {
   readonly rpc: NodeRpc;
 }
 
-/** A cluster of nodes that call each other over in-memory links, on one clock. */
+/**
+ * A test cluster whose nodes run only the RPC module and the replicated tables in which they announce their services.
+ * They call each other over in-memory links, on one clock. Faults are injected through `hub`.
+ */
 export class MemoryRpc {
   readonly hub: MemoryLinks;
   readonly nodes: Map<string, MemoryRpcNode> = new Map();

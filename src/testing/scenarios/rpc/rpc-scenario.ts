@@ -10,7 +10,10 @@ import { CallChecker } from './call-checker.js';
 import { MemoryRpc } from './memory-rpc.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
 
-/** Calls of all kinds over in-memory links. See `runRpcSeed`. */
+/**
+ * Simulates RPC calls of all kinds over in-memory links that fail. Calls must settle in time, run at most once unless
+ * they are idempotent, and leak nothing.
+ */
 export const callScenario: SimScenario = {
   name: 'calls',
   summary:

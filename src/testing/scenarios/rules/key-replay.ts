@@ -45,10 +45,14 @@ interface Replay {
 type Side = 'main' | 'apart';
 
 /**
- * Checks the history of one key against a reference model: a `RuleMachine` on a single node that never fails.
+ * Checks that a rule has behaved correctly for one key in a simulation with faults. A rule keeps separate state, such
+ * as windows and alarms, for each key (a device, for example), on the node that owns the key. The history lists the
+ * events that were `sent`, those that an owner has processed (`taken`), and the `runs` of the rule's action, each with
+ * the output that the rule produced.
  *
- * A depth-first search feeds the key's events and timers to the model, and looks for an execution whose outputs are
- * exactly those of the cluster. The search may deviate from a fault-free execution only as the rules guide allows:
+ * The reference model is a `RuleMachine` on a single node that never fails. A depth-first search feeds the key's events
+ * and timers to the model, and looks for an execution whose outputs are exactly those of the cluster. The search may
+ * deviate from a fault-free execution only as the rules guide allows:
  * - A dead node loses its last events (`#lose`).
  * - An event that was delayed is processed after a timer (`#fire`).
  * - In a partition, both sides continue (`#split`) until one state wins (`#merge`): the complete one, or else the one

@@ -1,3 +1,9 @@
+/**
+ * The record of what happened to a rule in the `rules` simulation scenario, and the timing tolerances with which it is
+ * checked. A rule turns events into outputs, and runs an action for each output. It keeps separate state for each key,
+ * such as a device. One node owns that state, and replicates its changes to a follower.
+ */
+
 /** One run of an action. All times in a history are on the simulator's wall clock. */
 export interface ActionRun {
   readonly id: string;

@@ -1,3 +1,8 @@
+/**
+ * The checks of the `rules` simulation scenario. A rule turns events into outputs, with separate state for each key,
+ * such as a device. A run is one execution of the rule's action for an output, and may be repeated after a failure. An
+ * outage is a period with an injected fault.
+ */
 import { readField } from '../../../base/errors.js';
 import { type RulePlan, singleKey } from '../../../features/rules/machine/rule-plan.js';
 import { KeyReplay } from './key-replay.js';
