@@ -59,7 +59,9 @@ const ruleSources = {
 };
 
 /**
- * One run of the rules scenario. The seed selects one rule from `ruleSources` and one failure from `failures`.
+ * One run of the rules scenario. The seed selects one rule from `ruleSources` and one failure from `failures`. A rule
+ * turns events into outputs, and runs an action for each. It keeps state for each key, which here is a device. Keys are
+ * hashed into slots, and the node that owns a slot processes the events of its keys.
  *
  * Six devices publish through node `c` once a second. After a fault-free start, the run injects the failure, waits for
  * recovery, and lets the devices continue briefly. It records every event when it is sent, when it arrives and when an
@@ -278,7 +280,7 @@ class RulesRun {
     return () => wasRemoved;
   }
 
-  /** Returns the node that will receive the next event. */
+  /** Returns the node to which the bus will send the next event. That node forwards it if another one owns its key. */
   #findReceiver(): string | undefined {
     return this.#cluster.node('c').bus.explain('/in/d1').groups[0]?.winner;
   }

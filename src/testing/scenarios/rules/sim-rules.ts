@@ -28,7 +28,11 @@ export interface SimRulesOptions {
   started?(name: string, runner: RuleRunner): void;
 }
 
-/** A simulated cluster of complete nodes that run the same rules, with four slots per rule. */
+/**
+ * A simulated cluster of complete nodes that run the same rules, for scenarios and tests. A stateful rule keeps state
+ * for each key, such as a device. Its keys are hashed into slots, four per rule here, and each slot has an owner node
+ * and a follower with its replica.
+ */
 export class SimRules {
   readonly cluster: SimCluster;
   readonly #options: SimRulesOptions;

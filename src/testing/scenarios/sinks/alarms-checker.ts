@@ -7,8 +7,9 @@ export interface DeviceReports {
 }
 
 /**
- * Checks that each alarm changes exactly when the acknowledged reports of its device do. `changes` has the device name
- * of each alarm change.
+ * The check of the `alarms` simulation scenario, in which devices report whether they are too hot and a rule keeps one
+ * alarm for each. The alarm must be raised or cleared once for each change in the device's acknowledged reports.
+ * `changes` has the device name of each alarm change that occurred.
  */
 export function findAlarmErrors(devices: readonly DeviceReports[], changes: readonly string[]): string[] {
   return devices.flatMap(({ name, acknowledged, openCount }) => {

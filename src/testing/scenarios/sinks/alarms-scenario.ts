@@ -14,7 +14,12 @@ import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-o
 import { findAlarmErrors } from './alarms-checker.js';
 import { boilerRule, SimBoilers } from './sim-boilers.js';
 
-/** Sends reports, most of which change nothing, to an alarm rule on three nodes with replication. */
+/**
+ * Simulates an alarm rule on three replicated nodes, each of which suffers a fault in turn. Devices send reports that
+ * say whether they are too hot, most of which change nothing. An acknowledged report must take effect exactly once, so
+ * each alarm must change exactly as often as its device's reports do. `SimBoilers` also checks that a late report never
+ * overwrites a newer one.
+ */
 export const alarmsScenario: SimScenario = {
   name: 'alarms',
   weight: 25,
@@ -38,6 +43,7 @@ interface Report {
 interface Device {
   readonly name: string;
   readonly reports: Report[];
+  /** Number of reports in a burst that was not acknowledged. If it is above 0, the device sends nothing more. */
   openCount: number;
 }
 

@@ -1,8 +1,12 @@
-/** The state that the cluster reports for a boiler at the end of a run. */
+/**
+ * The state that the cluster reports at the end of a run for a boiler, which is a simulated device of `SimBoilers` that
+ * reports its temperature.
+ */
 export interface BoilerFinalState {
   readonly name: string;
   /** The temperature in the boiler's newest report, which was acknowledged. */
   readonly newest: number;
+  /** The temperature that the cluster has stored as the device's latest value. */
   readonly latest: unknown;
   readonly hasAlarm: boolean;
 }

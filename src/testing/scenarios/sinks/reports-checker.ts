@@ -1,3 +1,9 @@
+/**
+ * The check of the `reports` simulation scenario. A report is a message from a device, with a unique name here. A sink
+ * is a stream, rule or bridge that selects the report's topic. Once the device has its acknowledgement, the report must
+ * reach every sink, whatever fails afterwards.
+ */
+
 /** A report, as seen by the device that sent it. */
 export interface SentReport {
   readonly name: string;

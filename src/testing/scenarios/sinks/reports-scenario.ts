@@ -26,8 +26,8 @@ export const reportsScenario: SimScenario = {
 const names = ['a', 'b', 'c'];
 const tickMs = 400;
 /**
- * Extra clients in every third run, enough for their reports to linger. With the longest linger, most faults hit an
- * open batch.
+ * Extra clients in every third run. With this many, a node lingers: it holds reports for up to `lingerMaxMs`, so that
+ * they share a batch. Most faults then hit a batch that has not been sent yet.
  */
 const slowClients = { count: 24, periodTicks: 11, lingerMaxMs: 1000 };
 const faultKinds = [
@@ -60,11 +60,13 @@ interface Report {
   readonly client: SimMqttClient;
   /** True at QoS 1, where a resent report may count again. Only a QoS 2 message has an id. */
   readonly mayRepeat: boolean;
+  /** How often the broker may have received the report as a new message, which bounds its duplicates. */
   sendsMax: number;
 }
 
 /**
- * One run of the reports scenario, which checks that an acknowledged report reaches every sink.
+ * One run of the reports scenario. A report is a message from a device, and a sink is a stream, rule or bridge that
+ * selects its topic. Every acknowledged report must reach every sink.
  *
  * MQTT clients publish uniquely named reports at QoS 1 and 2, on raw topics and through the device gateway, and
  * reconnect to a random node when they make no progress. Each node in turn suffers one fault, selected by the seed, and

@@ -25,11 +25,13 @@ interface Boiler {
 }
 
 /**
- * Simulated devices that check that a late report never overwrites a newer one.
+ * Simulated devices with which the `reports` and `alarms` scenarios check that a late report never overwrites a newer
+ * one. Each boiler reports a temperature `t`. In the end, its stored latest value and its alarm must match its newest
+ * report.
  *
  * If a report is not acknowledged in time, a boiler abandons it and sends a newer one over another connection. It then
- * stays silent, so that no further report can hide the effect of the late one. Every second boiler has a clock, and
- * also repeats an old report. The fleet must use `createTimedProtocol`.
+ * stays silent, so that no further report can hide the effect of the late one. Every second boiler has a clock, sends a
+ * timestamp `ts`, and also repeats an old report. The fleet must use `createTimedProtocol`.
  */
 export class SimBoilers {
   readonly #fleet: SimFleet;

@@ -48,8 +48,11 @@ export interface CheckerRules {
 }
 
 /**
- * Tracks each record appended to one log and the durability promised for it, and compares that with what can be read
- * back. It shares no code with the log.
+ * Checks that an on-disk log keeps its durability promises across simulated crashes. `LogRun` reports each append,
+ * acknowledgement and failure to it, and passes the log's contents after each restart. It shares no code with the log.
+ *
+ * A record's `number` is the checker's own unique id, and its `sequence` is the position that the log has assigned. A
+ * sequence can be reused after records were lost, but only in a new generation of the log (`life`).
  */
 export class LogChecker {
   readonly #name: string;

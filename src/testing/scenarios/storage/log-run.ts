@@ -15,7 +15,10 @@ import { StateChecker } from './state-checker.js';
 import { SimDisk } from '../../sim-disk.js';
 import { SimFiles } from '../../sim-files.js';
 
-/** The kind of disk fault that a seed injects in addition to ordinary crashes. */
+/**
+ * The kind of disk fault that a seed injects in addition to ordinary crashes. A `lying-disk` reports syncs that it has
+ * not performed, and `damage` corrupts stored bytes.
+ */
 type FaultMode = 'crashes' | 'disk-errors' | 'full-disk' | 'lying-disk' | 'damage';
 
 /** One log of a run, with its checker. */
@@ -28,12 +31,13 @@ interface RunLog {
 }
 
 /**
- * One run of the log scenario: a series of processes write to the same data directory, and most are killed in the
- * middle of their work.
+ * One run of the log scenario, which tests that the storage layer survives crashes: a series of processes write to the
+ * same data directory, and most are killed in the middle of their work.
  *
- * Each process opens the directory, with one log for each of `logKinds` and the state store. It appends, cleans and
- * changes state under the seed's disk faults, and then closes, is killed or loses power. Some processes are killed
- * while still opening. Disk faults are turned off during opening and closing.
+ * Each process opens the directory, with one append-only log for each of `logKinds` and the key-value state store. It
+ * appends records, removes some from the middle of a log (cleaning), and changes state under the seed's disk faults. It
+ * then closes, is killed or loses power. Some processes are killed while still opening. Disk faults are turned off
+ * during opening and closing.
  *
  * After each opening, the run reads everything back. A `LogChecker` for each log and a `StateChecker` verify that all
  * acknowledged data survived, as far as its durability promises.
@@ -340,8 +344,8 @@ function ignoreDiskError(error: unknown): void {
 const faultModes: readonly FaultMode[] = ['crashes', 'disk-errors', 'crashes', 'full-disk', 'lying-disk', 'damage'];
 
 /**
- * Small files, so that a short run creates several. The log with a retention limit has a hold on all its records, so
- * none may be deleted.
+ * Small files, so that a short run creates several. The log with a retention limit must not delete any records either,
+ * because `#open` pins them all with `hold`.
  */
 const small = { fileBytes: 0x4000 };
 const logKinds: readonly LogOptions[] = [

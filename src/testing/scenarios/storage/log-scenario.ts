@@ -1,7 +1,10 @@
 import type { SimScenario } from '../../sim-scenario.js';
 import { LogRun } from './log-run.js';
 
-/** Tests logs under all kinds of disk faults, with processes that are killed. See `LogRun`. */
+/**
+ * Tests the on-disk logs and the state store under all kinds of disk faults, with processes that are killed. Data that
+ * was confirmed as stored must still be there after each restart.
+ */
 export const logScenario: SimScenario = {
   name: 'log',
   summary:

@@ -15,8 +15,9 @@ interface Promised {
 }
 
 /**
- * Tracks every batch of changes written to a state store. After a restart, the store must equal the result of a prefix
- * of the batches. The prefix must include every promised batch, and no batch may be applied in part.
+ * Checks that the state store, the key-value store in a node's data directory, survives the crashes of `LogRun`. It
+ * tracks every batch of changes that was written. After a restart, the store must equal the result of a prefix of the
+ * batches. The prefix must include every batch that was confirmed as stored, and no batch may be applied in part.
  */
 export class StateChecker {
   readonly faults: string[] = [];

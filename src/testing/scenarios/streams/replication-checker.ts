@@ -1,8 +1,8 @@
 import type { StreamEvent } from '../../../state/streams/api.js';
 
 /**
- * Tracks the receipts of a replicated stream and the events that its consumer handled, and checks the stream's contents
- * against them.
+ * The checker of the stream replication scenario. It tracks the acknowledged appends, each with a unique value, and the
+ * events that the stream's consumer has handled. In the end, the stream must contain each of them exactly once.
  */
 export class ReplicationChecker {
   /** The sequence of each value that was acknowledged or handled. */
@@ -13,7 +13,10 @@ export class ReplicationChecker {
     return this.#promised.size;
   }
 
-  /** Records a receipt. A receipt from an edge has no `sequence` in the replicated stream. */
+  /**
+   * Records that an append was acknowledged at the position `sequence`. That is unknown for an append at an edge, a
+   * remote node that forwards its records later.
+   */
   acknowledge(value: unknown, sequence?: number): void {
     this.#promised.set(value, this.#promised.get(value) ?? sequence);
   }
@@ -24,8 +27,8 @@ export class ReplicationChecker {
   }
 
   /**
-   * Checks the stream's events, and returns up to 10 violations. With `keepsSequences`, no merge may have changed the
-   * sequence of a record.
+   * Checks the stream's events, and returns up to 10 violations. With `keepsSequences`, each record must still have its
+   * original sequence. Otherwise, merging the two sides of a partition may have renumbered records.
    */
   judge(events: readonly StreamEvent[], keepsSequences: boolean): readonly string[] {
     const faults: string[] = [];

@@ -11,8 +11,9 @@ import { ChaosRun } from '../../chaos-run.js';
 import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-failures.js';
 
 /**
- * Nodes and an edge write to a replicated stream, and faults are injected while records are in flight. Consecutive
- * seeds cycle through `plans`.
+ * Tests that a replicated stream loses no acknowledged record. The nodes and an edge (a remote node that forwards its
+ * own stream to the cluster) write to it, and faults are injected while records are in flight. Consecutive seeds cycle
+ * through `plans`.
  */
 export const replicationScenario: SimScenario = {
   name: 'copies',
@@ -35,7 +36,10 @@ interface Plan {
   readonly losses?: 1 | 2;
   /** Before each fault, the stream is updated to one of these settings. */
   readonly changes?: readonly StreamSettings[];
-  /** True if no merge may change the sequence of a record. */
+  /**
+   * True if every record must keep its sequence. It is false where a non-strict stream may get a leader on each side of
+   * a partition, because merging their records renumbers some.
+   */
   readonly keepsSequences: boolean;
 }
 
@@ -81,7 +85,7 @@ class ReplicationRun {
   readonly #checker = new ReplicationChecker();
   readonly #consuming = new WeakSet<EventStream>();
   #appended = 0;
-  /** Ends the most recent gray failure. */
+  /** Ends the most recent gray failure, which is a slow disk or a flapping network on a node that keeps running. */
   #endGrayFailure: (() => void) | undefined;
 
   constructor(seed: number) {

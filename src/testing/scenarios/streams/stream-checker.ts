@@ -1,6 +1,6 @@
 /**
- * Tracks every record that any node appended to a stream, and checks that the stream has it and that the consumer
- * handled it.
+ * The checker of the `streams` simulation scenario. Each record's value is a unique number from `next`. In the end, the
+ * stream must contain every acknowledged record, none twice, and the consumer must have handled all that it contains.
  */
 export class StreamChecker {
   /** Records whose append was acknowledged. */
