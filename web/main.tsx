@@ -7,6 +7,11 @@ import { changePassword, PasswordFields } from './ui/change-password.js';
 import { onSubmit, useWork } from './ui/forms.js';
 import { restoreTheme } from './ui/theme.js';
 
+/**
+ * The root of the web console, the single-page application with which people watch and manage a cluster. It polls the
+ * session, and shows the login form, the form for a required password change, or the console itself. `session` is
+ * `undefined` while it loads, and `null` if nobody is logged in.
+ */
 function App(): VNode {
   const { data: session, error } = useApi(address('session'), 4000);
   if (session === undefined) {

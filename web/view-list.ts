@@ -4,14 +4,14 @@ import type { ViewProps } from './data/cluster.js';
 import { lazy } from './ui/lazy.js';
 import { Overview } from './views/overview/overview.js';
 
-/** A view of the console and its entry in the navigation. */
+/** A view, which is one page of the web console, with its entry in the navigation. */
 export interface View {
   readonly group: 'Fleet' | 'Automation' | 'Cluster' | 'Administration';
   readonly name: string;
   readonly title: string;
   /**
-   * The area that the session must be allowed to view. For a list, any one area is enough. If undefined, the view
-   * requires permission to subscribe.
+   * The permission area, such as `devices`, that the user must be allowed to view. For a list, any one area is enough.
+   * If undefined, the view requires permission to subscribe.
    */
   readonly area?: AdminArea | readonly AdminArea[];
   /** Hides the view from tenants, whatever their permissions. */
@@ -23,7 +23,10 @@ export interface View {
   readonly command?: string;
   /** SVG path data for a 24 × 24 view box. */
   readonly icon: string;
-  /** The module that the view requires, with the message and the command to show while no node runs it. */
+  /**
+   * The module that the view requires, with the message and the command to show while no node runs it. A module is a
+   * built-in service, named without the prefix `scalebus.`.
+   */
   readonly needs?: readonly [module: string, ifMissing: string, command?: string];
   readonly Content: (props: ViewProps) => VNode;
 }

@@ -1,3 +1,8 @@
+/**
+ * Gives the web console type-checked access to the HTTP API. The server declares each endpoint as an operation, with a
+ * route, an `input` type and a response type (`answer`). The types here are derived from those declarations, so the
+ * compiler checks each path, its parameters and the use of its response.
+ */
 import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 import type { KnownOperation } from './known-operations.js';
 

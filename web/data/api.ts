@@ -1,3 +1,8 @@
+/**
+ * The web console's client for the HTTP API of the node that serves the page: plain requests, server-sent events, and
+ * the polling hook `useApi`. An address is an API path with its query, which `address()` builds and types with its
+ * response.
+ */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Address, address, type Changes, fillPath } from './addresses.js';
 
@@ -101,8 +106,8 @@ export interface Loaded<T> {
 }
 
 /**
- * Polls an address every `everyMs`. A slow response lengthens the interval. With 0, it refetches only on `refresh` and
- * after errors.
+ * Polls an address every `everyMs`, or does nothing if `path` is undefined. A slow response lengthens an interval of 5
+ * s or more. With 0, it refetches only on `refresh` and after errors.
  */
 export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<T> {
   const [state, setState] = useState<Loaded<T> & { readonly path?: string }>({});

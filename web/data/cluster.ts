@@ -1,3 +1,8 @@
+/**
+ * The cluster state that all views of the web console share. The page polls a sample, which is the statistics of all
+ * nodes at one time as collected by the node `by`. This file derives rates, chart series and a list of problems from
+ * consecutive samples.
+ */
 import { useMemo, useRef } from 'preact/hooks';
 import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 import type { ClusterSampleData, SampledNode } from '../../src/console/cluster-sample.js';
@@ -45,7 +50,9 @@ export function countNodes({ nodes, gone }: Cluster): string {
   return `${nodes.filter(({ stats }) => stats).length} of ${nodes.length + failed.length}`;
 }
 
-/** A lane that buffers more than this is considered too slow. */
+/**
+ * A node that buffers more bytes of events than this for one peer is shown as a problem, because that link is too slow.
+ */
 export const slowBytes: number = 1024 * 1024;
 const historyMs = 300_000;
 

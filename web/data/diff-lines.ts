@@ -26,6 +26,7 @@ function toLines(text: string): string[] {
   return text.trim() === '' ? [] : text.trimEnd().split('\n');
 }
 
+/** Returns how many lines to skip in `left` and in `right` to reach the nearest pair of equal lines. */
 function findNearest(left: readonly string[], right: readonly string[]): readonly [number, number] | undefined {
   for (let distance = 0; distance < lookaheadMax; distance += 1) {
     for (let at = 0; at <= distance; at += 1) if (left[at] === right[distance - at]) return [at, distance - at];

@@ -8,6 +8,10 @@ export interface Problem {
   readonly view?: string;
 }
 
+/**
+ * The status of one node: its resources (configuration documents, such as rules), its warnings about stored data
+ * (`concerns`), its notices, and the state of its own components (`parts`).
+ */
 interface Report {
   readonly node: string;
   readonly resources: readonly {
@@ -25,7 +29,9 @@ interface Report {
 type FoundProblem = readonly [problem: Problem, bridge: string | undefined];
 
 /**
- * Lists failed resources, warnings, notices and disconnected bridges. A bridge that cannot write is listed only once.
+ * Builds the web console's list of problems from the status of each node and of the bridges: failed resources,
+ * warnings, notices and disconnected bridges. A bridge that cannot write can appear in several of these sources, and is
+ * listed only once.
  */
 export function listProblems(
   reports: readonly Report[],

@@ -1,3 +1,7 @@
+/**
+ * The types and components that all inputs of `SchemaForm`, the form that is generated from a JSON Schema, have in
+ * common. A path is the list of keys and indexes that leads to a value in the edited document.
+ */
 import { type ComponentChildren, createContext, type VNode } from 'preact';
 import { useContext } from 'preact/hooks';
 import { Text } from '../ui/basics.js';

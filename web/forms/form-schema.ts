@@ -1,4 +1,10 @@
 /**
+ * The schemas from which the web console generates its forms for resources, which are configuration documents such as
+ * rules and bridges. A group is an object with known fields, a map is an object whose keys the user chooses, and a
+ * choice of `anyOf` is one of the shapes that a value may have.
+ */
+
+/**
  * The subset of JSON Schema that forms use. The keywords after `anyOf` are our own extensions, and affect only the
  * presentation.
  */

@@ -1,3 +1,9 @@
+/**
+ * Reads and changes the values that a generated form edits, guided by their schema. People also write these documents
+ * by hand, so the functions accept what a node accepts: other spellings of a field name, a single item instead of a
+ * list, and a scalar as shorthand for a group. A group is an object with known fields, and a map is an object whose
+ * keys the user chooses.
+ */
 import { simplify } from '../../src/config/similar-names.js';
 import { findInputKind, type FormSchema, hasParts, itemOf } from './form-schema.js';
 import { type Path, valueAt } from './yaml-edit.js';

@@ -1,3 +1,8 @@
+/**
+ * The inputs of `SchemaForm` for values without nested fields. Each takes a `Slot`, which holds one value of the form
+ * with its schema, its label and a `change` callback. `change([], value)` replaces that value, and `undefined` removes
+ * it.
+ */
 import type { ComponentChildren, VNode } from 'preact';
 import { useContext, useId, useState } from 'preact/hooks';
 import { FieldError, formTools, Help, Section, type Slot } from './form-frame.js';

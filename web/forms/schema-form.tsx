@@ -37,8 +37,9 @@ interface SchemaFormProps extends FormTools {
  *
  * `Input` selects a component for the kind of each schema: `Either` for `anyOf`, `Group` for an object with known
  * fields, `Entries` for a map, `List` for an array, and the plain inputs for scalars. The containers call `Input`
- * recursively. Each component receives a `Slot`, and reports edits with a path relative to its own value, so that
- * `onChange` receives a narrow change wherever possible.
+ * recursively. Each component receives a `Slot`, which is one value with its schema, its label and a `change` callback.
+ * It reports edits with a path relative to its own value, where `[]` means the whole value, so that `onChange` receives
+ * a narrow change wherever possible.
  */
 export function SchemaForm({ schema: given, value, onChange, label, ...tools }: SchemaFormProps): VNode {
   const schema = toFormSchema(given);
