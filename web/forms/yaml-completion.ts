@@ -9,8 +9,9 @@ export interface Completion {
 }
 
 /**
- * Lists the field names or values that can follow `textBefore`. It uses the indentation instead of a parser, because a
- * half-typed document is often not valid YAML.
+ * Provides the autocompletion of the console's YAML editor. It lists the field names or values that the schema allows
+ * after `textBefore`, the text up to the cursor. It uses the indentation instead of a parser, because a half-typed
+ * document is often not valid YAML.
  */
 export function completeYaml(schema: FormSchema, textBefore: string): Completion | undefined {
   const lines = textBefore.split('\n');
@@ -42,7 +43,7 @@ function findContext(lines: readonly string[], indent: string): { names: string[
   return { names, siblings };
 }
 
-/** Flattens lists and `anyOf` into all the schemas that they can contain. */
+/** Flattens lists and `anyOf` into all the schemas that they can contain. This file calls these alternatives forms. */
 function listForms(schema: FormSchema, seen = new Set<object>()): readonly FormSchema[] {
   const inner = schema.anyOf ?? schema.items;
   if (inner === undefined) return [schema];

@@ -1,3 +1,8 @@
+/**
+ * Connects the fields of a generated form with positions in the YAML text that it edits, so that the form can rename a
+ * key in place and show each validation error at its field. A path is the list of keys and indexes that leads to a
+ * value.
+ */
 import { isMap, isNode, isScalar, isSeq, parseDocument, stringify } from 'yaml';
 import { simplify } from '../../src/config/similar-names.js';
 import type { Path } from './yaml-edit.js';

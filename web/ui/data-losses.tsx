@@ -5,12 +5,18 @@ import { describeLosses } from '../../src/state/resources/api/describe-losses.js
 import { messageOf } from '../data/api.js';
 import { Notice } from './basics.js';
 
-/** Describes the stored data that the changes would delete. Returns an empty string if there is none. */
+/**
+ * Describes the stored data that these changes of resources (configuration documents) would delete. Returns an empty
+ * string if there is none.
+ */
 export function changesToLossText(changes: readonly ResourceChange[]): string {
   return changes.flatMap((one) => describeLosses(one).map((text) => `${one.id}: This ${text}.`)).join('\n');
 }
 
-/** Warns in a confirmation dialog about the stored data that a commit would delete, according to its dry run. */
+/**
+ * Warns in a confirmation dialog about the stored data that a change of resources would delete. `dryRun` requests the
+ * changes from the cluster without applying them.
+ */
 export function DataLosses({ dryRun }: { dryRun: () => Promise<{ changes: readonly ResourceChange[] }> }): VNode {
   const [text, setText] = useState('');
   useEffect(() => {

@@ -1,3 +1,7 @@
+/**
+ * The components with which the web console edits resources, which are YAML documents such as rules that the cluster
+ * stores and runs: the editor, unsaved drafts, and the dialog that reviews and applies a change.
+ */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ResourceDifference } from '../../src/state/resources/api.js';
@@ -26,7 +30,12 @@ const drafts = new Map<string, { readonly text: string; readonly began: string }
 
 /**
  * Holds the unsaved text of an editor. A draft survives navigation and a new login, and the browser warns before it is
- * lost. Drafts may contain a password, so they are stored per user. `began` is the value of `origin` at the first edit.
+ * lost. Drafts may contain a password, so they are kept in memory per `user` and `subject`, which identifies the
+ * document.
+ *
+ * `stored` is the text to show while there is no draft, and `setText(undefined)` discards the draft. `origin` is the
+ * document's current text in the cluster, and `began` is what that was at the first edit, so that a concurrent change
+ * can be detected.
  */
 export function useDraft(
   user: string,

@@ -1,3 +1,7 @@
+/**
+ * The Jobs page of the web console. A job is background work that a program defines, and a run is one execution of it
+ * on one of the nodes.
+ */
 import type { VNode } from 'preact';
 import type { JobSummary } from '../../src/features/jobs/api.js';
 import { listStates, toListState } from '../../src/features/jobs/job-states.js';

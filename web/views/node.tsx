@@ -7,7 +7,9 @@ import { Action } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 import type { SessionInfo } from '../../src/console/access/session-handlers.js';
 
-/** Shows the health checks of one node, with a button to drain it. */
+/**
+ * Shows the health checks of one node, with a button to drain it, which moves its work to the other nodes and stops it.
+ */
 export function NodeChecks({ node, session }: { node: string; session: SessionInfo }): VNode {
   const path = address('doctor', { node });
   const loaded = useApi(path, 0);

@@ -80,7 +80,10 @@ function versionOf({ version, commit }: SampledNode): string | undefined {
 /** Largest cluster for which the full membership matrix is shown. A larger one shows only the differences. */
 const columnsMax = 10;
 
-/** Shows each node's view of the members, and marks where it differs from the view of the node `by`. */
+/**
+ * Shows each node's view of the members, and marks where it differs from the view of `by`, the node that serves this
+ * console.
+ */
 function MembershipMatrix({ cluster: { nodes, by } }: { cluster: Cluster }): VNode {
   const own = new Map(nodes.map(({ name, status }) => [name, status]));
   const disputed = new Set(nodes.flatMap(({ differences = [] }) => differences.map(({ name }) => name)));

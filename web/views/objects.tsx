@@ -5,7 +5,11 @@ import { numberToText } from '../data/format.js';
 import { Bar, Card, Losses, Missing, NextStep, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
 
-/** The Objects page: the types of keyed objects, with their counts and slots on each node. */
+/**
+ * The Objects page: the types of keyed objects, with their counts and slots on each node. A keyed object is the state
+ * and methods for one key, such as an order. A slot is a subset of the keys that one node owns, and that moves between
+ * nodes as a whole.
+ */
 export function Objects(): VNode {
   const loaded = useApi(address('objects'));
   return (

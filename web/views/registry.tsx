@@ -1,3 +1,7 @@
+/**
+ * The Registry page of the web console. The registry is the small key-value store on which all nodes agree, and the
+ * voters are the nodes that replicate it by Raft.
+ */
 import type { VNode } from 'preact';
 import { address } from '../data/addresses.js';
 import { post, useApi } from '../data/api.js';
