@@ -30,8 +30,12 @@ import { type LinkOwner, RsocketLink, type SetupMimes } from './rsocket-link.js'
 import { findKind, helloByte, kindBytes } from './stream-kinds.js';
 
 /**
- * The core that `LinkManager` and `GuestLinks` share. It tracks all connections and the current link of each peer,
- * notifies link listeners, and dispatches incoming streams to their acceptors.
+ * The core that `LinkManager` (for a member of the cluster) and `GuestLinks` (for a program that connects without
+ * joining, such as the command line) share. A link is an RSocket connection to one peer. The hub tracks all connections
+ * and the current link of each peer, and notifies link listeners.
+ *
+ * It also dispatches incoming streams. The first byte of a request's metadata is its kind, such as `rpc` or `bus`, and
+ * each kind has one acceptor: the function that a module has registered with `serve`.
  */
 export class LinkHub implements LinkOwner {
   readonly self: NodeId;
@@ -64,7 +68,10 @@ export class LinkHub implements LinkOwner {
     return this.#all;
   }
 
-  /** Links that are up, without exchanges and direct links. */
+  /**
+   * The current link of each peer. Leaves out exchanges (short-lived connections for one request) and direct links
+   * (private connections of one module).
+   */
   links(): readonly RsocketLink[] {
     return [...this.#all].filter((link) => link.up && this.#byName.get(link.peer.name) === link);
   }
@@ -86,7 +93,10 @@ export class LinkHub implements LinkOwner {
     };
   }
 
-  /** Creates the link of a connection and starts it. The side that dialed sends SETUP. */
+  /**
+   * Creates the link of a connection and starts it. The side that dialed (`isDialer`) sends SETUP, with `mimes` as its
+   * media types.
+   */
   create(connection: Connection, isDialer: boolean, mimes?: SetupMimes): RsocketLink {
     const { clock } = this.#deps;
     const link = new RsocketLink({
@@ -108,8 +118,8 @@ export class LinkHub implements LinkOwner {
   }
 
   /**
-   * Marks a connection as up, with its peer. `isNamed` makes it the link that `findLink` returns, and is false for an
-   * exchange.
+   * Marks a connection as up, with its peer. `isNamed` makes it the peer's current link, which `findLink` returns and
+   * listeners see. It is false for an exchange or a direct link.
    */
   bringUp(link: RsocketLink, peer: LinkPeer, isNamed: boolean): void {
     link.bringUp(peer);
@@ -206,6 +216,7 @@ export interface LinkHubDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  /** Accounts for the output that clients have not read yet, so that slow readers cannot fill the memory. */
   readonly unread?: UnreadBytes | undefined;
   /** Creates the engine of each connection. @defaultValue the built-in engine */
   readonly createEngine?: EngineFactory;
@@ -213,6 +224,9 @@ export interface LinkHubDeps {
 
 /** Callbacks from a hub to its owner. */
 export interface HubEvents {
+  /**
+   * Decides on the SETUP frame of an accepted connection. `'wait'` postpones the decision, while a login is checked.
+   */
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal;
   /** Handles a handshake request on a connection that is not up yet. */
   onHello(link: RsocketLink, stream: IncomingStream): StreamSink;

@@ -1,7 +1,4 @@
-/**
- * The links of a node. The protocol is described in `docs/internals/links.md`, the handshake in `hello-message.ts`, and
- * the resolution of simultaneous dials in `tie-break.ts`.
- */
+/** The dependencies of `LinkManager`. */
 import { findAddress } from '../../base/address.js';
 import { after, type Clock } from '../../base/clock.js';
 import type { NodeId } from '../../base/ids.js';
@@ -47,6 +44,7 @@ export interface LinkManagerDeps {
   readonly secrets: Secrets;
   readonly connections: Connections;
   readonly membership: Membership;
+  /** Limits how often a wrong key or password may be tried. */
   readonly guesses: GuessLimit;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -56,23 +54,29 @@ export interface LinkManagerDeps {
 }
 
 /**
- * Implements `Links` for a member of the cluster, keeping one link to every other member. The owner listens for
- * connections and passes each to `accept`.
+ * Implements `Links` for a member of the cluster, keeping one link (an RSocket connection) to every other member. The
+ * owner listens for connections and passes each to `accept`. A connection becomes a link after a handshake, in which
+ * the dialer's hello states its name and its epoch, a number that is higher for each later run of a node.
+ * `docs/internals/links.md` describes the protocol.
  *
  * It follows the membership: each alive or suspect member has a `PeerDialer`, which redials while there is no link.
- * Incoming connections go through `LinkAcceptor`, and `LinkWatch` routes silent links through a relay. In return, what
- * the links observe (data, resets, refused dials) is reported to the membership as evidence.
+ * Incoming connections go through `LinkAcceptor`, and `LinkWatch` routes silent links through a relay, which is a third
+ * member. In return, what the links observe (data, resets, refused dials) is reported to the membership as evidence.
  *
  * Invariants:
- * - Each peer name has at most one current link. Either side may dial, and both resolve duplicates by the same rule
- *   (`judgeHello`).
+ * - Each peer name has at most one current link. Either side may dial, and both resolve duplicates by the same rule,
+ *   the tie-break (`judgeHello`).
  * - A link belongs to one epoch of each side. When this node's epoch changes, it replaces all links to members.
  * - A replaced link to the same epoch may finish its calls. One to an older epoch is closed immediately.
  * - After `withdraw`, no link is installed and incoming streams are rejected.
  */
 export class LinkManager implements Links {
-  /** This node. Its epoch may change while it runs: see `Membership.learnOwnEpoch`. */
+  /**
+   * This node. Its epoch rises while it runs if a peer remembers a higher one for its name, for example after the clock
+   * was set back.
+   */
   readonly self: Introduction;
+  /** Dials private connections that belong to one module, beside the shared links. */
   readonly direct: DirectLinks;
   readonly watch: LinkWatch;
   readonly faults: LinkErrorLog;
@@ -81,6 +85,7 @@ export class LinkManager implements Links {
   readonly #hub: LinkHub;
   readonly #hello: HelloDeps;
   readonly #dialDeps: DialDeps;
+  /** Sends single requests, over a short-lived connection (an exchange) if there is no link. */
   readonly #exchanger: Exchanger;
   readonly #acceptor: LinkAcceptor;
   readonly #drain: StreamDrain;
@@ -175,7 +180,10 @@ export class LinkManager implements Links {
     return this.#hub.streamCount(kinds);
   }
 
-  /** Every connection of an account. `links` would miss those that were opened as an exchange, and replaced ones that finish their calls. */
+  /**
+   * Every connection of a client that has logged in with this account. `links` would miss short-lived connections for
+   * one request, and replaced ones that still finish their calls.
+   */
   connectionsOf(account: string): readonly RsocketLink[] {
     return [...this.#hub.connections].filter(({ peer }) => peer.account === account);
   }
@@ -368,10 +376,14 @@ export class LinkManager implements Links {
     if (why === 'no-node' || why === 'silent' || why === 'reset') this.#onUnreachable({ name, address }, why);
   }
 
+  /**
+   * Keeps or closes a connection that this node has dialed and the peer has accepted. With `insists`, it replaces a
+   * link to the same epoch whichever name is smaller.
+   */
   #onWelcome(link: RsocketLink, peer: LinkPeer, insists: boolean): void {
     const claim = { name: this.self.name, epoch: peer.epoch, insists };
-    // Apply the tie-break as the acceptor did. This node sent the hello, so the claim has this node's name, but the
-    // peer's epoch.
+    // Apply the tie-break as the peer did. This node sent the hello, so `claim` has this node's name. It has the peer's
+    // epoch, which is compared with that of the current link.
     const verdict = judgeHello(peer, claim, this.#acceptor.describeLink(peer.name, false));
     if (verdict === 'duplicate' || verdict === 'stale') {
       link.close('replaced');

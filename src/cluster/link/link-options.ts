@@ -1,3 +1,8 @@
+/**
+ * Options of links, the RSocket connections of a node. The other side is a member of the cluster, a guest (a scalebus
+ * program that is not a member, such as the command line), or an RSocket client (any other RSocket program). "Hello" is
+ * the handshake in which members and guests authenticate.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { wireVersion, wireVersionMin, type WireVersions } from '../../base/limits.js';
 import type { Unlisten } from '../../base/listeners.js';

@@ -32,18 +32,21 @@ export interface LinkWatchDeps {
   readonly membership: Membership;
   readonly logger: Logger;
   /**
-   * Runs the tie-break for a connection whose handshake succeeded. With `insists`, it replaces the current link
-   * whichever name is smaller.
+   * Decides whether a connection whose handshake succeeded becomes the peer's link. Of two connections, the one that
+   * the node with the smaller name dialed normally wins. With `insists`, the new one wins regardless of the names.
    */
   readonly welcome: (link: RsocketLink, peer: LinkPeer, insists: boolean) => void;
   /** Called when the route to a member has changed between direct and relayed. */
   readonly onRouteChanged: (name: string) => void;
 }
 
-/** Called when the link to a member is relayed. The returned function is called when that has ended. */
+/**
+ * Called when the link to the member `name` goes through the relay `via`. The returned function is called when that has
+ * ended.
+ */
 export type RelayedListener = (name: string, via: string) => () => void;
 
-/** The state of the route to one member. */
+/** The state of the route to one member, which is either direct or through a relay. */
 interface MemberRoute {
   link: RsocketLink | undefined;
   /** `link.receivedBytes` at the last check. */
@@ -56,7 +59,7 @@ interface MemberRoute {
   canDial: boolean;
   /** Name of the relay of the current link, or of the last link while there is none. Undefined for a direct route. */
   via: string | undefined;
-  /** The function that the `RelayedListener` returned for this route. */
+  /** Withdraws the report that this route is relayed. The `RelayedListener` has returned it. */
   clear: (() => void) | undefined;
   /** The dial in progress. There is at most one per member. */
   attempt: { readonly dial: Dial; readonly isDirect: boolean } | undefined;
@@ -65,8 +68,9 @@ interface MemberRoute {
 }
 
 /**
- * Maintains links between members that cannot reach each other but can both reach a third one (decision 49).
- * `LinkManager` gives it the members to watch, and it checks their links every `watchMs`.
+ * Maintains links between members that cannot reach each other but can both reach a third one (decision 49). That third
+ * member is the relay: it forwards the bytes of their connection. `LinkManager` gives this class the members to watch,
+ * and it checks their links every `watchMs`.
  *
  * A link that receives no data first gets a KEEPALIVE. If it stays silent, or if there is no link, the member is dialed
  * through a relay. If that does not help and other links work, the silence is reported to the membership. While a link
@@ -157,7 +161,8 @@ export class LinkWatch {
     const route = this.#routes.get(name);
     const { hub } = this.#deps.dial;
     if (route === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
-    // There is no hurry for a member that has been unreachable for some time, or whose epoch is unknown.
+    // There is no hurry for a member that has been unreachable for some time, or whose epoch is 0 because it has never
+    // been reached.
     if (route.quietChecks >= silentChecks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
     if (route.link !== undefined) this.#measure(name, route);
     this.#tryRelay(name, route, 0);
@@ -256,6 +261,10 @@ export class LinkWatch {
     }
   }
 
+  /**
+   * Dials a member through the next relay. `overdueChecks` counts the checks since a relay became due. After the first
+   * `retryChecks`, attempts are `retryChecks` apart.
+   */
   #tryRelay(name: string, route: MemberRoute, overdueChecks: number): void {
     if (route.attempt?.isDirect === false || (overdueChecks > retryChecks && overdueChecks % retryChecks !== 0)) return;
     const relays = this.#deps.dial.hub
@@ -285,8 +294,9 @@ export class LinkWatch {
    * together: each is chosen to probe the other indirectly, and the prober then lowers its own health.
    */
   #reportSilent(peer: LinkPeer, quietChecks: number): void {
-    // A member that has refuted the suspicion is reported only once more. One without any link refutes the first time,
-    // because it drops gossip only from the second datagram on.
+    // Report a member that has refuted the suspicion only once more. That second report is for a member that has lost
+    // all its links: it still refutes the first suspicion, because it only starts to ignore gossip with the second
+    // datagram.
     if (quietChecks > reportChecks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
     if (this.#hasHealthyLink) this.#report(peer, 'silent');
   }
@@ -312,6 +322,9 @@ export class LinkWatch {
     dial.start(this.#findMember(name)?.address ?? '', deps.hello.options.dialTimeoutMs);
   }
 
+  /**
+   * Dials a member to replace its link: through the relay at the other end of `via`, or directly if that is undefined.
+   */
   #dial(name: string, route: MemberRoute, via: Link | undefined): void {
     const member = this.#findMember(name);
     if (member === undefined) return;
@@ -319,11 +332,11 @@ export class LinkWatch {
     const { link: old, receivedBytes } = route;
     const isUnchanged = (): boolean => (direct.hub.findLink(name) ?? old) === old;
     let isWelcomed = false;
-    // The other side replaces its link when it gets the proof. Until that is written, data on the old link aborts the
-    // attempt.
+    // The other side replaces its link when it gets the last handshake message, the proof of the key. Until that is
+    // written, data on the old link aborts the attempt.
     const mayWrite = (): boolean => isWelcomed || (isUnchanged() && (old?.receivedBytes ?? 0) === receivedBytes);
     // A member that was only blocked responds on both routes at the same time, and the relayed response may arrive
-    // first.
+    // first. Delay it, so that the old link gets a chance to show data.
     const holdMs = old === undefined ? 0 : direct.hello.options.watchMs / 2;
     const deps = via === undefined ? direct : dialThrough(direct, via, name, { holdMs, mayWrite });
     const dial = new Dial(deps, { purpose: 'link', insists: true, wanted: name }, (outcome) => {

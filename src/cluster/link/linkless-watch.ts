@@ -39,19 +39,22 @@ export interface LinksCheck {
 
 /** An outage: a period in which no link receives data. */
 interface Outage {
+  /** Makes the membership accept all datagrams again. */
   readonly unignore: Unlisten;
   /** Checks since the outage began. */
   looks: number;
   isSilent: boolean;
+  /** When the first datagram of a member arrived during this outage. */
   firstGossipAt: MonotonicMs | undefined;
   dial: Dial | undefined;
   isReported: boolean;
 }
 
 /**
- * Handles a node that has lost all its links but still responds to gossip. The other members would keep relying on it,
- * and no relay can help. So it ignores their datagrams, and is removed like any partitioned node. It accepts them again
- * as soon as a connection works.
+ * Handles a node that has lost all its links (TCP connections to other members) but still responds to gossip (UDP). The
+ * other members would keep relying on it, and no third member can relay for it. So it ignores their datagrams, and is
+ * removed like any partitioned node. It accepts them again as soon as a connection works. `LinkWatch` passes it the
+ * result of each periodic check of the links.
  *
  * Links are also silent when all other members are merely blocked. A datagram is therefore dropped only with evidence
  * that gossip works while links do not: an earlier datagram arrived, and still no link has received data.
@@ -60,8 +63,8 @@ export class LinklessWatch {
   readonly #deps: LinklessWatchDeps;
   #outage: Outage | undefined;
   /**
-   * True if a link has received data since the last outage began. A node that never had a link has nothing that others
-   * wait for.
+   * True if a link has received data since the last outage began. Only then can a new one begin, because no member
+   * relies on a node that has not had a link.
    */
   #wasLinked = false;
 

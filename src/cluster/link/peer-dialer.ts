@@ -7,8 +7,9 @@ import type { LinkOptions } from './link-options.js';
 import { isWinner } from './tie-break.js';
 
 /**
- * Dials one member until there is a link, with exponential backoff and jitter. States: idle -> waiting -> dialing ->
- * idle (linked) or waiting. The node with the larger name waits longer, so that the two rarely dial at the same time.
+ * Dials one member until there is a link (an authenticated connection), with exponential backoff and jitter.
+ * `LinkManager` has one for each other member. States: idle -> waiting -> dialing -> idle (linked) or waiting. The node
+ * with the larger name waits longer, so that the two rarely dial at the same time.
  */
 export class PeerDialer {
   readonly #deps: PeerDialerDeps;
@@ -96,7 +97,8 @@ export class PeerDialer {
     if (outcome.kind !== 'welcome') {
       this.#failures += 1;
       this.#failingSince ??= this.#deps.clock.now();
-      // The peer believes that a link exists. If this side still has none at the next dial, that dial sets `insists`.
+      // The peer believes that a link exists. If this side still has none at the next dial, that dial sets `insists`,
+      // which makes the peer replace its half-open link.
       this.#wasDuplicate = outcome.kind === 'refused' && outcome.why === 'duplicate';
     }
     this.#deps.onOutcome(this.#target, outcome);

@@ -25,7 +25,10 @@ const dialTimeoutMs = 1500;
 /** Bytes buffered for one side above which the relay stops reading from the other. */
 const waitingBytesMax = 0x4_0000;
 
-/** Returns `deps` for dials to the member `target` through the peer of the link `via`. */
+/**
+ * Returns `deps` for dials to the member `target` through the peer of the link `via`. `guard` can delay the first
+ * response and abort the dial before each write.
+ */
 export function dialThrough(deps: DialDeps, via: Link, target: string, guard?: DialGuard): DialDeps {
   const dial: DialDeps['connections']['dial'] = async (to, options) => {
     const connection = new StreamConnection(deps.clock, `${target} through ${via.peer.name}`, guard);
@@ -76,6 +79,10 @@ export class Relay {
     return near;
   }
 
+  /**
+   * Copies bytes in both directions between the channel of the member that dialed (`near`) and the connection to its
+   * target (`far`).
+   */
   #join(near: Connection, far: Connection): void {
     this.#deps.hub.metrics.count('relay-opened');
     this.#copy(near, far, () => undefined);

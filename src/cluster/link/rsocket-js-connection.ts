@@ -2,9 +2,12 @@ import type { Flowable } from 'rsocket-flowable';
 import type { JsFrame, JsStatus, JsTransport, RsocketJs } from './rsocket-js-module.js';
 
 /**
- * The transport through which rsocket-js sends and receives frames. It works around three problems of version 0.0.27:
- * response metadata is missing its flag, every error code becomes 0x201, and the library sends keep-alives on its own
- * timers, which never fire here.
+ * The transport through which the rsocket-js library sends and receives frames, when a node uses that library instead
+ * of the built-in RSocket engine. It has no socket: `RsocketJsEngine` passes received frames to `feed`, and gets
+ * encoded ones through `onFrame`.
+ *
+ * It works around three problems of version 0.0.27: response metadata is missing its flag, every error code becomes
+ * 0x201, and the library sends keep-alives on its own timers, which never fire here.
  */
 export class RsocketJsConnection implements JsTransport {
   readonly #js: RsocketJs;
@@ -75,6 +78,10 @@ export class RsocketJsConnection implements JsTransport {
     });
   }
 
+  /**
+   * Repairs an outgoing frame: the metadata flag (0x100) of PAYLOAD (0x0a), the code of a stream's ERROR (0x0b), and
+   * the times of SETUP (0x01).
+   */
   #corrected(frame: JsFrame): JsFrame {
     if (frame.type === 0x0a && Boolean(frame.metadata)) {
       return { ...frame, flags: frame.flags | 0x100 };

@@ -64,6 +64,10 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   readonly #joined: JoinedFrames;
   readonly #wire: RsocketJsConnection;
   readonly #streams = new Set<RsocketJsStream>();
+  /**
+   * Number of open streams by tag. The tag is the first byte of a request's metadata, and names the module of the
+   * stream, such as RPC or the bus.
+   */
   readonly #countByTag = new Int32Array(256);
   #socket: JsSocket | undefined;
   #state: 'setup' | 'held' | 'open' | 'closed' = 'setup';
@@ -141,6 +145,10 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     if (this.#state === 'held') this.shut(refusal.code, refusal.text);
   }
 
+  /**
+   * Raises the frame size limit once the peer is authenticated. `payloadMaxBytes` lowers the limit of reassembled
+   * payloads.
+   */
   trust(_capabilities?: ReadonlySet<string>, payloadMaxBytes?: number): void {
     if (payloadMaxBytes !== undefined) this.#joined.limit(payloadMaxBytes);
     this.#reader.frameMaxBytes = this.#options.frameMaxBytes;
@@ -150,6 +158,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     this.#reader.read(bytes, this);
   }
 
+  /** Opens a stream. `tag` is sent before the metadata, unless it is -1. `sink` receives the events of the stream. */
   open(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     const socket = this.#socket;
     if (this.#state !== 'open' || socket === undefined) return 'down';
@@ -174,6 +183,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     return this.#countByTag[tag] ?? 0;
   }
 
+  /** Sets the tag of a stream that the peer opened. */
   mark(incoming: IncomingStream, tag: number): void {
     const { stream } = incoming;
     if (!(stream instanceof RsocketJsStream)) return;
@@ -358,7 +368,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     server.start();
   }
 
-  /** Passes a request to its acceptor. */
+  /** Passes a request of the peer to its acceptor, the function that serves streams of its kind. */
   readonly #beginStream: BeginStream = (interaction, payload, ends) => this.#begin(interaction, payload, ends);
 
   #begin(interaction: Interaction, payload: JsPayload, ends: JsEndpoints): RsocketJsStream {

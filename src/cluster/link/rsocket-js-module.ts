@@ -1,3 +1,7 @@
+/**
+ * Types and loading of the rsocket-js library, which the option `engine: 'rsocket-js'` uses instead of the built-in
+ * RSocket engine. The adapter for it is `rsocket-js-engine.ts`.
+ */
 import type * as core from 'rsocket-core';
 import { loadPeer, type Peers } from '../../io/nodejs/optional-peers.js';
 

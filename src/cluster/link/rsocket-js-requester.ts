@@ -1,3 +1,8 @@
+/**
+ * The requesting side of the adapter for the rsocket-js library, an alternative to the built-in RSocket engine. It
+ * connects a stream that this side opens to the library's reactive types: `stream.up` is the subscription to the peer's
+ * items, and `stream.down` is the subscriber for this side's items.
+ */
 import type { Flowable } from 'rsocket-flowable';
 import { emptyBytes } from '../../base/bytes.js';
 import { textToBytes } from '../../base/text.js';
@@ -8,6 +13,7 @@ import type { JsPayload, RsocketJsStream } from './rsocket-js-stream.js';
 /** The request that opens a stream. */
 export interface JsRequest {
   readonly payload: JsPayload;
+  /** Initial number of items that the peer may send. */
   readonly credit: number;
 }
 

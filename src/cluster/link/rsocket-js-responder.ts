@@ -1,3 +1,7 @@
+/**
+ * The responding side of the adapter for the rsocket-js library, an alternative to the built-in RSocket engine. It
+ * turns each request of a peer, which the library handles as a `Single` or a `Flowable`, into a stream of this package.
+ */
 import type { Flowable, Single } from 'rsocket-flowable';
 import { emptyBytes } from '../../base/bytes.js';
 import type { Interaction } from './api.js';
@@ -5,7 +9,10 @@ import type { JsResponder, RsocketJs } from './rsocket-js-module.js';
 import { toStreamFailure } from './rsocket-js-requester.js';
 import type { JsPayload, JsSubscriber, JsSubscription, RsocketJsStream } from './rsocket-js-stream.js';
 
-/** Passes a request to its acceptor, and connects the stream to the library's subscriber and subscription. */
+/**
+ * Passes a request to the module that serves its kind, and connects the stream to the library's subscriber and
+ * subscription.
+ */
 export type BeginStream = (interaction: Interaction, payload: JsPayload, ends: JsEndpoints) => RsocketJsStream;
 
 /**
