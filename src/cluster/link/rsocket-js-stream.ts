@@ -6,17 +6,20 @@ import { bytesToText } from '../../base/text.js';
 import type { IncomingStream, Interaction, Link, LinkEndReason, Stream, StreamFault, StreamSink } from './api.js';
 
 /**
- * Adapts a stream of rsocket-js to `Stream`. The outgoing direction is a subscriber of the library, and the incoming
- * one a subscription.
+ * Adapts a stream of the rsocket-js library to `Stream`, for nodes that use that library instead of the built-in
+ * RSocket engine. The outgoing direction is a subscriber of the library, and the incoming one a subscription. `sink` is
+ * the listener through which the user of the stream gets its items and its end.
  */
 export class RsocketJsStream implements Stream, IncomingStream {
   readonly interaction: Interaction;
   readonly isRequester: boolean;
+  /** The kind byte of the request, which names the module of the stream, such as RPC or the bus. */
   tag = 0;
   sink: StreamSink = ignoringSink;
   payload: PayloadView = new PayloadView();
   isSending = false;
   isReceiving = false;
+  /** Items that the peer has requested and this side has not sent yet. */
   sendCredit = 0;
   /**
    * Offset in the connection's output at which the request ends. The request counts as written once the output has
@@ -145,6 +148,9 @@ export class RsocketJsStream implements Stream, IncomingStream {
     if (this.credit > 0) this.#callSink(() => this.sink.onCredit());
   }
 
+  /**
+   * Fails the stream because its connection ended. `written` is false only if the peer cannot have seen the request.
+   */
   onLinkEnd(reason: LinkEndReason, written: boolean): void {
     this.onError({ kind: 'link', reason, written });
   }
@@ -190,9 +196,12 @@ export class RsocketJsStream implements Stream, IncomingStream {
 export interface RsocketJsHost {
   readonly link: Link;
   readonly metadataForm: 'scalebus' | 'composite';
+  /** True under backpressure: streams must not send items. */
   readonly isChoked: boolean;
+  /** Registers a stream to be notified when backpressure ends. */
   waitForCredit(stream: RsocketJsStream): void;
   release(stream: RsocketJsStream): void;
+  /** Reports an exception of a stream's listener. */
   caught(error: unknown): void;
   toPayload(metadata: Uint8Array, data: Uint8Array): JsPayload;
   toError(code: number, text: string): Error;

@@ -17,8 +17,8 @@ import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
 /**
- * Drives one RSocket engine on one connection: feeds it received bytes, flushes its output, sends keep-alives and
- * detects silence. `LinkHub` creates one for every dialed or accepted connection.
+ * Drives one RSocket engine (the protocol's state machine) on one connection: feeds it received bytes, flushes its
+ * output, sends keep-alives and detects silence. `LinkHub` creates one for every dialed or accepted connection.
  *
  * States, which only move forward:
  * - `hello`: the peer is not authenticated. Only handshake streams can be opened, and at most `helloBytesMax` bytes are
@@ -28,8 +28,10 @@ import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
  * - `ended`: final. It can follow any other state.
  *
  * The end is reported exactly once, first to the open streams and then to the owner, and never synchronously from one
- * of their calls. RSocket clients and accounts are throttled by the `ClientScheduler`; peers that have proved the
- * cluster key are not.
+ * of their calls.
+ *
+ * A peer with the role `stock` is an RSocket client that is not a scalebus program. Such clients, and peers that have
+ * logged in with an account, are throttled by the `ClientScheduler`. Peers that have proved the cluster key are not.
  */
 export class RsocketLink implements Link, RsocketEffects {
   readonly id: number;
@@ -163,12 +165,13 @@ export class RsocketLink implements Link, RsocketEffects {
 
   open(request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     if (this.#state !== 'up') return 'down';
-    // An RSocket peer that is not a node does not know kind bytes, so its metadata is sent unchanged.
+    // The kind byte before the metadata names the module of a stream. A `stock` peer does not know it, so -1 leaves it
+    // out.
     const tag = this.#peer.role === 'stock' ? -1 : kindBytes[request.kind];
     return this.engine.open(tag, request, sink);
   }
 
-  /** Opens a handshake stream, before the link is up. */
+  /** Opens a handshake stream, before the link is up. `tag` is the kind byte to send before the metadata. */
   openEarly(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     return this.#state === 'hello' ? this.engine.open(tag, request, sink) : 'down';
   }
@@ -263,6 +266,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#onProgress();
   };
 
+  /** Flushes within the time slice that limits writing to clients. */
   readonly #flushInTurn = (): void => findWriteTimeSlice(this.#clock).write(this.#flush);
 
   #onBytes(bytes: Uint8Array): void {
@@ -438,6 +442,7 @@ export interface LinkOwner {
   onEnded(link: RsocketLink, reason: LinkEndReason): void;
 }
 
+/** The peer of a link whose handshake has not finished. */
 const unknownPeer: LinkPeer = {
   name: '',
   epoch: 0,

@@ -9,7 +9,7 @@ const itemBytesMax = 0x4000;
 /** Credit window of a tunnelled connection, in items. Each direction therefore buffers at most 1 MiB. */
 export const windowItems = 64;
 
-/** Allows a relayed dial to be aborted until its next bytes are written to the other side. */
+/** Lets a dial through a relay be abandoned if the old link to the same member turns out to work. */
 export interface DialGuard {
   /** How long the first received bytes are delayed. */
   readonly holdMs: number;
@@ -18,8 +18,9 @@ export interface DialGuard {
 }
 
 /**
- * A connection whose bytes are tunnelled as the items of an RSocket channel. A paused reader grants no more credit,
- * which slows the writer down.
+ * A connection whose bytes are tunnelled as the items of an RSocket channel. It carries a link between two members that
+ * cannot reach each other, over the link of the first to a third member, the relay. Both ends of the channel use this
+ * class. A paused reader grants no more credit (permission to send further items), which slows the writer down.
  */
 export class StreamConnection implements Connection, StreamSink {
   readonly remote: string;
@@ -44,7 +45,9 @@ export class StreamConnection implements Connection, StreamSink {
     this.remote = remote;
   }
 
-  /** Sets the channel whose sink this is. Its other side MUST get `windowItems` as its initial credit. */
+  /**
+   * Sets the channel whose events this object receives. Its other side MUST get `windowItems` as its initial credit.
+   */
   attach(stream: Stream): void {
     this.#stream = stream;
   }

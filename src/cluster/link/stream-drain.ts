@@ -3,7 +3,10 @@ import { Listeners } from '../../base/listeners.js';
 import { waitUntil } from '../../base/time/waiting.js';
 import type { StreamKind } from './api.js';
 
-/** Waits until streams or connections have ended. Its owner calls `check` whenever one may have. */
+/**
+ * Lets a node that is shutting down wait until its open RSocket streams, or its connections, have ended. The owner
+ * calls `check` whenever one may have.
+ */
 export class StreamDrain {
   readonly #clock: Clock;
   readonly #isIdle: (kinds: readonly StreamKind[]) => boolean;

@@ -1,6 +1,9 @@
 import type { StreamKind } from './api.js';
 
-/** The first byte of a request's metadata between nodes: the kind of the stream. Wire format. */
+/**
+ * The first byte of a request's metadata between nodes: the kind of the stream. All modules share one RSocket
+ * connection to a peer, and the kind says which of them gets the stream. The values are part of the wire format.
+ */
 export const kindBytes: Readonly<Record<StreamKind, number>> = {
   rpc: 1,
   bus: 2,

@@ -1,10 +1,12 @@
 import type { NodeId } from '../../base/ids.js';
 
 /**
- * Decides which of two connections between a pair of nodes stays. When both nodes dial concurrently, the dial of the
- * smaller name wins. The winner does not refuse the other hello immediately: it holds it until its own dial has ended,
- * so that a failed dial costs no time. A hello with `insists`, such as from a node that has lost its side of the link,
- * replaces the current link.
+ * Decides which of two connections between a pair of nodes stays. A hello is the first handshake message of the node
+ * that dials. It contains the sender's name and its epoch, a number that is higher for each later run of that node.
+ *
+ * When both nodes dial concurrently, the dial of the smaller name wins. The winner does not refuse the other hello
+ * immediately: it holds it until its own dial has ended, so that a failed dial costs no time. A hello with `insists`,
+ * such as from a node that has lost its side of the link, replaces the current link.
  *
  *     current link   sender's name   own dial running   verdict
  *     none           any             no                 'take'
@@ -43,5 +45,9 @@ export interface CurrentLinkState {
   readonly isDialing: boolean;
 }
 
-/** The decision on a hello. */
+/**
+ * The decision on a hello. `take`: accept it. `replace`: accept it in place of the current link. `hold`: decide when
+ * this node's own dial has ended. `duplicate`: refuse it, because the current link stays. `stale`: refuse it, because a
+ * later epoch of the sender is known.
+ */
 export type HelloVerdict = 'take' | 'replace' | 'hold' | 'duplicate' | 'stale';

@@ -9,8 +9,9 @@ export interface AssemblyHolder {
 }
 
 /**
- * Reassembles the fragmented payloads of one connection. Limits the size of each payload, of its metadata, and of all
- * payloads together.
+ * Reassembles the RSocket payloads that arrive in fragments on one connection. An `Assembly` holds the fragments of one
+ * payload. This class limits the size of each payload, of its metadata, and of all payloads together, so that a peer
+ * cannot exhaust the memory.
  */
 export class Assemblies {
   #options: EngineOptions;
@@ -39,7 +40,7 @@ export class Assemblies {
 
   /**
    * Records the payload length that the sender announced after the first fragment. The memory is allocated later,
-   * within the limits.
+   * within the limits. Returns false if no payload is being reassembled, or the length is invalid.
    */
   announce(stream: AssemblyHolder, length: number): boolean {
     if (stream.assembly === undefined || length < 1) return false;

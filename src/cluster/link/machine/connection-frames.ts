@@ -21,7 +21,10 @@ export interface ConnectionHost {
   shut(code: number, text: string): void;
   /** The peer ended the connection with an ERROR. */
   endByPeer(code: number, text: string): void;
-  /** The peer echoed a flow-control probe of this side. */
+  /**
+   * The peer echoed a flow-control probe of this side: a KEEPALIVE with the number `probe`, which shows how far the
+   * peer has read.
+   */
   onProbe(probe: number): void;
   /** Responds to a KEEPALIVE by echoing its data. */
   echoKeepAlive(data: Uint8Array): void;
@@ -30,8 +33,10 @@ export interface ConnectionHost {
 }
 
 /**
- * Handles the frames of the connection itself (stream 0). The responses to illegal frames are listed at the top of
- * `rsocket-engine.ts`.
+ * The part of `RsocketEngine` that handles the frames of the connection itself (stream 0): SETUP, KEEPALIVE,
+ * METADATA_PUSH and ERROR. In `typeAndFlags`, the upper 6 bits are the frame type and the lower 10 are the flags.
+ * Titles in parentheses are sections of the RSocket specification. The responses to illegal frames are listed at the
+ * top of `rsocket-engine.ts`.
  */
 export class ConnectionFrames {
   readonly #host: ConnectionHost;

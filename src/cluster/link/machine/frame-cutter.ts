@@ -1,6 +1,9 @@
 const lengthBytes = 3;
 
-/** Finds frame boundaries in a byte stream, without parsing the frames. It MUST see every byte exactly once. */
+/**
+ * Finds the boundaries of RSocket frames in a byte stream, from their 3-byte length prefixes and without parsing them.
+ * `FrameIntake` uses it to pass a client's input on a few frames at a time. It MUST see every byte exactly once.
+ */
 export class FrameCutter {
   /** Bytes of the current length field received so far. `#length` is their value. */
   #lengthBytesRead = 0;

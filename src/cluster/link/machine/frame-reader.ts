@@ -2,9 +2,9 @@ import { emptyBytes } from '../../../base/bytes.js';
 import { readU24 } from './frame.js';
 
 /**
- * Splits a byte stream into frames. A frame that lies entirely within one chunk is not copied. A frame that spans
- * chunks is copied: a small one into a reused buffer, a very large one into a buffer of its exact size. The length is
- * checked before anything is allocated.
+ * Splits the received bytes of a connection into RSocket frames, each of which begins with a 3-byte length. A frame
+ * that lies entirely within one chunk is not copied. A frame that spans chunks is copied: a small one into a reused
+ * buffer, a very large one into a buffer of its exact size. The length is checked before anything is allocated.
  */
 export class FrameReader {
   /** Largest frame that is accepted. The owner raises it once the peer is authenticated. */

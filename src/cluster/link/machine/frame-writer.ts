@@ -1,7 +1,10 @@
 import * as frame from './frame.js';
 import type { SendBuffer } from './send-buffer.js';
 
-/** Encodes short frames into the slab of a `SendBuffer`. The caller limits their length to half a slab. */
+/**
+ * Encodes short RSocket frames directly into the slab (the current pooled buffer) of a connection's `SendBuffer`. The
+ * caller limits their length to half a slab. `id` is always the stream id.
+ */
 export class FrameWriter {
   readonly #buffer: SendBuffer;
 

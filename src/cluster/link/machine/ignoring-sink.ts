@@ -1,6 +1,8 @@
 import type { StreamSink } from '../api.js';
 
-/** A sink that ignores everything, for streams that were rejected or whose responses are not needed. */
+/**
+ * A stream listener that ignores every event, for RSocket streams that were rejected or whose responses are not needed.
+ */
 export const ignoringSink: StreamSink = {
   onNext: () => undefined,
   onComplete: () => undefined,

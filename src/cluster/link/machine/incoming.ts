@@ -23,9 +23,12 @@ export interface IncomingParts {
  * fragments, creates the streams that the peer opens, and dispatches everything else to the `RsocketStream` of that id.
  * A single-frame response to a `PendingRequest` takes a fast path without a stream object.
  *
+ * A new stream goes to an acceptor, the function that serves streams of its kind. That returns a sink, the listener for
+ * the items and the end of the stream. Exceptions of sinks and acceptors are caught.
+ *
  * A request that exceeds a limit, or arrives while `isRefusing`, is rejected before its acceptor sees it. Frames for
- * streams that have ended are counted and dropped. Exceptions of sinks and acceptors are caught. The responses to
- * illegal frames are listed at the top of `rsocket-engine.ts`.
+ * streams that have ended are counted and dropped. The responses to illegal frames are listed at the top of
+ * `rsocket-engine.ts`. Titles in parentheses are sections of the RSocket specification.
  */
 export class Incoming {
   /** If true, new requests are rejected as not executed. */
@@ -143,7 +146,8 @@ export class Incoming {
       this.#onLongMetadata(flags);
       return;
     }
-    // "A PAYLOAD with both F and C flags set implicitly ignores the F flag" (Handling the Unexpected, 8).
+    // F (more fragments follow) does not count together with C (complete): "A PAYLOAD with both F and C flags set
+    // implicitly ignores the F flag" (Handling the Unexpected, 8).
     const follows = (flags & frame.flagFollows) !== 0 && (flags & frame.flagComplete) === 0;
     if (stream.assembly === undefined && !follows) {
       if (view.metadataLength > this.#metadataMaxBytes) this.#refuse(stream, 'too-large');

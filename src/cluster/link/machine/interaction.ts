@@ -1,7 +1,7 @@
 import type { Interaction } from '../api.js';
 import * as frame from './frame.js';
 
-/** The frame type of a request. */
+/** The frame type that opens a stream, for each of RSocket's four interaction models. */
 export const requestTypes: Readonly<Record<Interaction, number>> = {
   response: frame.typeRequestResponse,
   'fire-and-forget': frame.typeRequestFnf,
@@ -16,7 +16,10 @@ export function interactionOf(type: number): Interaction {
   return type === frame.typeRequestStream ? 'stream' : 'channel';
 }
 
-/** Clamps credit to what a frame can carry: an integer from 1 to 2^31-1. */
+/**
+ * Clamps credit (RSocket's request-n, the number of items that may be sent) to what a frame can carry: an integer from
+ * 1 to 2^31-1.
+ */
 export function toCredit(credit: number): number {
   return Math.max(1, Math.min(Math.floor(credit), frame.int31Max));
 }

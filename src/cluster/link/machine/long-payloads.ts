@@ -1,7 +1,7 @@
 /**
- * Sending of payloads that are too large for a slab of the send buffer. They are held by reference and written in
- * fragments. Streams are served round-robin, and the bytes per turn of the event loop are limited, so that a small call
- * never waits for a whole large one.
+ * Sending of RSocket payloads that are too large for a slab, the pooled buffer into which a connection encodes its
+ * frames. They are held by reference and written in fragments. Streams are served round-robin, and the caller
+ * (`Outgoing`) limits the bytes per turn of the event loop, so that a small call never waits for a whole large one.
  */
 import { emptyBytes } from '../../../base/bytes.js';
 import {
@@ -39,6 +39,9 @@ export interface LongPayload {
 export interface LongSender {
   readonly id: number;
   longPayloads: LongPayload[] | undefined;
+  /**
+   * Offset in the connection's output at which the stream's request ends. Infinity until its last fragment is encoded.
+   */
   requestEnd: number;
 }
 
