@@ -1,3 +1,9 @@
+/**
+ * The interfaces of membership, which says which nodes belong to the cluster now. A member is identified by its name
+ * and its epoch, a number that is higher for each later run (generation) of that name. A link is the TCP connection
+ * between two members. A table is a set of rows that one node writes and all nodes replicate, such as its services.
+ * Gossip carries a digest of each, so that stale replicas are noticed.
+ */
 import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 

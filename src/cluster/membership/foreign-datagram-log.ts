@@ -4,8 +4,9 @@ import { KeyLimit } from '../../base/time/rate-limit.js';
 import type { ForeignReason } from './machine/swim-effects.js';
 
 /**
- * Logs that another node has a different label or key. Neither node responds to the other, so this mistake shows
- * nowhere else. Writes at most one line per minute and reason.
+ * Logs that a gossip datagram came from a node with a different label (the name that keeps clusters apart) or cluster
+ * key. Neither node responds to the other, so this mistake shows nowhere else. Writes at most one line per minute and
+ * reason.
  */
 export class ForeignDatagramLog {
   readonly #clock: Pick<Clock, 'now'>;

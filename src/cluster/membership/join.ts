@@ -1,7 +1,10 @@
 import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import type { ClusterError } from '../../base/errors.js';
 
-/** Lets `start` wait until this node knows the other members, and remembers the last failed seed lookup. */
+/**
+ * Lets `SwimMembership.start` wait until this node knows the other members. It also remembers the last failed lookup of
+ * a seed (an address at which to join), to explain why nobody responded.
+ */
 export class Join {
   readonly #clock: Clock;
   #settle: ((error: ClusterError | undefined) => void) | undefined;

@@ -23,9 +23,10 @@ export interface MembershipLoopTimes {
 }
 
 /**
- * Ticks a state machine when it is due, and detects stalls of the event loop. After a stall, Node.js may run an expired
- * timer before it delivers datagrams that arrived earlier, and it delivers at most 32 per turn. So the loop waits until
- * a turn brings no new datagram, and only then lets the state machine judge silent members.
+ * Ticks the gossip state machine when it is due, and detects stalls of the event loop, so that this node's own pause is
+ * not blamed on other members. After a stall, Node.js may run an expired timer before it delivers datagrams that
+ * arrived earlier, and it delivers at most 32 per turn of the event loop. So the loop waits until a turn brings no new
+ * datagram, and only then lets the state machine judge silent members.
  */
 export class MembershipLoop {
   readonly #clock: Clock;

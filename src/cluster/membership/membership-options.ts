@@ -1,3 +1,8 @@
+/**
+ * The options of `SwimMembership`, and presets (profiles) of them for three kinds of network. A seed is an address at
+ * which a node tries to join the cluster. The epoch is a number that is higher for each later run of a node with the
+ * same name.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { findAddress } from '../../base/address.js';
 import { isNodeName } from '../../base/ids.js';

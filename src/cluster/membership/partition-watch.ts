@@ -8,14 +8,21 @@ import type { MemberEvent, PartitionState } from './api.js';
 import { UserListeners } from './user-listeners.js';
 
 /**
- * Measures how much of the known cluster is lost. Known members are those that are reachable and those that failed less
- * than `lostRetentionMs` ago. Members that left gracefully, or whose process is known to have ended, are forgotten. A
- * partition begins when half are lost and ends when only a quarter are, so that the state does not flap.
+ * Detects network partitions, and determines whether this node has a quorum: whether it reaches more than half of the
+ * known members. Both implementations of `Membership` feed it their events.
+ *
+ * Known members are those that are reachable, and those that are lost: they failed less than `lostRetentionMs` ago, and
+ * may still run on the other side of a partition. Members that left gracefully, or whose process is known to have
+ * ended, are forgotten. A partition begins when half are lost and ends when only a quarter are, so that the state does
+ * not flap.
  */
 export class PartitionWatch {
   readonly #clock: Clock;
   readonly #lost = new Map<string, { readonly epoch: number; readonly at: MonotonicMs }>();
-  /** The epoch of each member whose process is known to have ended, so that its failure does not count as a loss. */
+  /**
+   * The epoch (which identifies one run) of each member whose process is known to have ended, so that its failure does
+   * not count as a loss.
+   */
   readonly #ended = new BoundedMap<string, number>(endedMax);
   readonly #listeners: UserListeners<PartitionState>;
   #reachable = 1;

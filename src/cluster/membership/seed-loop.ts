@@ -24,9 +24,9 @@ export interface SeedLoopOptions extends SeedOptions {
 }
 
 /**
- * Contacts the seeds: frequently during the join, and slowly but indefinitely afterwards, so that two halves of a
- * cluster merge even after they have forgotten each other. Names are resolved for each attempt. Seeds that stay silent
- * are contacted up to ten times less often.
+ * Contacts the seeds, the configured addresses at which a node joins the cluster. It does so frequently during the
+ * join, and slowly but indefinitely afterwards, so that two halves of a cluster merge even after they have forgotten
+ * each other. Names are resolved for each attempt. Seeds that stay silent are contacted up to ten times less often.
  */
 export class SeedLoop {
   readonly #clock: Clock;

@@ -40,7 +40,10 @@ export class Outgoing {
   #frames = 0;
   #framesBefore = 0;
 
-  /** `flushSoon` MUST cause one call of `flush`, never synchronously; see `RsocketEffects.flushSoon`. */
+  /**
+   * `flushSoon` MUST cause one call of `flush`, never synchronously. Its `isLone` is true if no second frame is
+   * expected, so that the flush need not wait for the end of this turn of the event loop.
+   */
   constructor(target: ByteTarget, pool: SlabPool, options: EngineOptions, flushSoon: (isLone: boolean) => void) {
     this.#target = target;
     this.#options = options;
@@ -66,7 +69,7 @@ export class Outgoing {
     this.#frames = 0;
   }
 
-  /** Handles the echo of a flow-control probe. */
+  /** Handles the echo of a flow-control probe, a numbered KEEPALIVE that shows how far the peer has read. */
   onProbe(now: MonotonicMs, probe: number): void {
     this.#flowWindow.onEcho(now, probe);
     if (!this.#long.isEmpty && this.#mayPump()) this.#requestFlush();
@@ -97,7 +100,10 @@ export class Outgoing {
     return stream.requestEnd <= this.#buffer.writtenBytes;
   }
 
-  /** Encodes a request, or queues it when it is long. */
+  /**
+   * Encodes a request, or queues it when it is long. `credit` is the initial request-n, or 0 for types without it.
+   * `prefix` is a byte to send before the metadata, or -1 for none.
+   */
   // oxlint-disable-next-line max-params -- an options object here would be an object per request
   request(
     stream: RsocketStream,
@@ -181,7 +187,7 @@ export class Outgoing {
     this.#onFrameWritten();
   }
 
-  /** Sends an encoded frame, shorter than half a slab. */
+  /** Sends an encoded frame. It must be shorter than half a slab, the pooled buffer of `SendBuffer`. */
   raw(bytes: Uint8Array): void {
     this.#writer.raw(bytes);
     this.#onFrameWritten();
@@ -227,6 +233,7 @@ export class Outgoing {
     this.#waiting = [];
   }
 
+  /** Writes fragments of long payloads, as far as the limit per turn and the flow window allow. */
   #pump(now: MonotonicMs, whenSent: (stream: RsocketStream) => void): void {
     const endBytes = this.#buffer.encodedBytes + this.#options.turnMaxBytes;
     while (!this.#long.isEmpty && this.#buffer.encodedBytes < endBytes && this.#mayPump()) {

@@ -10,7 +10,7 @@ import { RsocketStream, type StreamHost } from './stream.js';
 export class PendingRequest implements Stream {
   readonly id: number;
   readonly sink: StreamSink;
-  /** The kind byte. */
+  /** The first byte of the request's metadata, which names the module of the stream, such as RPC or the bus. */
   readonly tag: number;
   /** Offset in the connection's output at which the request ends. */
   requestEnd = 0;

@@ -3,8 +3,9 @@ import type { IncomingStream, StreamSink } from '../api.js';
 import type { Setup, SetupRefusal } from './setup.js';
 
 /**
- * Callbacks from the engine to its owner. They MUST NOT throw, except `onRequest`, where an exception ends only that
- * stream.
+ * Callbacks from the engine, the RSocket state machine of one connection, to its owner (`RsocketLink`), which does the
+ * I/O. The methods that the comments below call for, such as `flush` and `shut`, are those of the engine. The callbacks
+ * MUST NOT throw, except `onRequest`, where an exception ends only that stream.
  */
 export interface RsocketEffects {
   /**
@@ -22,8 +23,8 @@ export interface RsocketEffects {
   /** The peer announced a graceful close. Open no more streams, and call `shut` after the last one. */
   onPeerClosing(): void;
   /**
-   * The protocol has ended. Close the connection after everything is sent, and call `ended`, which notifies the
-   * streams. Called once.
+   * The protocol has ended. Close the connection after everything is sent, and call `endStreams` or `ended`, which
+   * notify the streams. Called once.
    */
   onEnd(end: EngineEnd): void;
   /** A callback of a stream threw. The stream has been ended, and the failure counted. */

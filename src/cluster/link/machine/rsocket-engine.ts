@@ -50,6 +50,10 @@ import { Streams } from './streams.js';
  * The state machine of one connection, driven by `RsocketLink`. It routes received frames to `ConnectionFrames` (stream
  * 0) or `Incoming` (all others), and sends through `Outgoing`.
  *
+ * A sink is the listener for the items and the end of a stream. An acceptor is the function that handles a request of
+ * the peer and returns its sink. A tag (or kind byte) is the first byte of a request's metadata, and names the module
+ * of the stream, such as RPC or the bus.
+ *
  * States:
  * - `setup`: a server waits for SETUP, a client for `start`.
  * - `held`: the owner is deciding on the SETUP. Later frames are buffered.
@@ -67,7 +71,10 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   /** The view of the payload being dispatched. It is reused for every frame. */
   readonly view: PayloadView = new PayloadView();
   readonly counters: RsocketCounters = newCounters();
-  /** The format of metadata in the peer's requests. Scalebus nodes and guests use `scalebus`, other clients `composite`. */
+  /**
+   * The format of metadata in the peer's requests. Scalebus programs use `scalebus`, which begins with the tag. Other
+   * clients use RSocket's `composite` metadata.
+   */
   metadataForm: 'scalebus' | 'composite' = 'scalebus';
   /** True if a frame from the peer was read before the current one. */
   hasReceivedFrame = false;

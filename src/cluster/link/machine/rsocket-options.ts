@@ -1,3 +1,8 @@
+/**
+ * The limits of the RSocket engine, which runs the protocol on one connection. A slab is one of the pooled buffers, of
+ * 64 KiB by default, into which the engine encodes its frames. The credit of a stream is the number of items that it
+ * may send now.
+ */
 import { frameBytesMax, metadataBytesMax, payloadBytesMax } from '../../../base/limits.js';
 
 /** Limits of one connection. */

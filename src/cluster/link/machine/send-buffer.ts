@@ -1,9 +1,10 @@
 import { emptyBytes } from '../../../base/bytes.js';
 
 /**
- * Collects the bytes to send. Frames are encoded directly into a slab (a pooled buffer). Its bytes are written to the
- * connection at the end of each turn of the event loop, and earlier when there is enough for the peer to start on.
- * Large payloads are written by reference between two parts of a slab.
+ * Collects the outgoing bytes of one RSocket connection, so that many frames share one socket write. Frames are encoded
+ * directly into a slab (a pooled buffer). Its bytes are written to the connection at the end of each turn of the event
+ * loop, and earlier when there is enough for the peer to start on. Large payloads are written by reference between two
+ * parts of a slab.
  *
  * The connection may use the written bytes until its `bufferedBytes` is 0 again. So a slab returns to the pool
  * immediately only if the operating system took everything; otherwise it waits in `#lent`. An idle connection holds no

@@ -1,3 +1,7 @@
+/**
+ * Encodes and decodes SETUP, the first frame that a client sends on an RSocket connection. "Setup Frame" is its section
+ * in the RSocket specification.
+ */
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import { ByteReader, emptyBytes } from '../../../base/bytes.js';
 import {

@@ -1,9 +1,10 @@
 import { emptySlots } from '../../../base/collections/empty-slots.js';
 
 /**
- * Streams by id. The ids of one side grow by two, so half of an id is almost an array index, and an array lookup takes
- * 2 to 4 ns where a `Map` takes 15 to 30. If a slot is taken, by a long-lived stream or because a peer chooses
- * colliding ids, the stream goes into an overflow `Map`.
+ * Maps RSocket stream ids to the streams that one side of a connection has opened. The ids of one side grow by two, so
+ * half of an id is almost an array index, and an array lookup takes 2 to 4 ns where a `Map` takes 15 to 30. If that
+ * array element (slot) is taken, by a long-lived stream or because a peer chooses colliding ids, the stream goes into
+ * an overflow `Map`.
  */
 export class StreamTable<T extends { readonly id: number }> {
   #slots: (T | undefined)[] = emptySlots(slotsMin);

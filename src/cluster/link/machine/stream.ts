@@ -34,13 +34,18 @@ import type { Assembly } from './assembly.js';
 import { flagComplete, flagNext, int31Max } from './frame.js';
 import type { LongPayload } from './long-payloads.js';
 
-/** One stream of a connection. Users see it as `Stream` and `IncomingStream`; the other members are for the engine. */
+/**
+ * One RSocket stream of a connection. Users see it as `Stream` and `IncomingStream`; the other members are for
+ * `RsocketEngine`. Credit is the number of items that the receiver has requested and not yet got. Titles in parentheses
+ * are sections of the RSocket specification.
+ */
 export class RsocketStream implements Stream, IncomingStream {
   readonly id: number;
   readonly interaction: Interaction;
   readonly isRequester: boolean;
-  /** The kind byte. */
+  /** The first byte of the request's metadata, which names the module of the stream, such as RPC or the bus. */
   tag = 0;
+  /** The user's listener for the items and the end of this stream. */
   sink: StreamSink = ignoringSink;
   /** Items that this side may still send. */
   sendCredit = 0;
@@ -238,7 +243,7 @@ export class RsocketStream implements Stream, IncomingStream {
     }
   }
 
-  /** The connection ended. */
+  /** The connection ended. `written` is false only if the peer cannot have seen the request. */
   onLinkEnd(reason: LinkEndReason, written: boolean): void {
     this.end();
     this.#notifyFailure({ kind: 'link', reason, written });
@@ -253,7 +258,7 @@ export class RsocketStream implements Stream, IncomingStream {
 
   /**
    * Ends the stream because the peer violated a rule on it, and reports an error to both sides. The code INVALID means
-   * that nothing ran, so it is only used for a request that no acceptor has seen.
+   * that nothing ran, so it is only used for a request that no handler has seen.
    */
   refuse(why: 'too-large' | 'protocol', text: string): void {
     const isBegun = this.sink !== ignoringSink;
@@ -306,8 +311,10 @@ export interface StreamHost {
   readonly counters: RsocketCounters;
   /** True under backpressure: streams must not send items. */
   readonly isChoked: boolean;
+  /** Registers a stream to be notified when backpressure ends. */
   waitForCredit(stream: RsocketStream): void;
   sendPayload(stream: RsocketStream, flags: number, metadata: Uint8Array, data: Uint8Array): void;
+  /** Sends `head` and `rest` as the data of one item, without copying them together. */
   sendJoined(stream: RsocketStream, head: Uint8Array, rest: Uint8Array): void;
   /** True if `sendPayload` would retain a reference to these bytes. */
   keeps(stream: RsocketStream, data: Uint8Array): boolean;
@@ -322,6 +329,7 @@ export interface StreamHost {
   release(stream: RsocketStream): void;
   /** Calls `release` if both directions are done and nothing is left to send. */
   releaseIfDone(stream: RsocketStream): void;
+  /** Reports an exception of a sink. */
   caught(error: unknown): void;
 }
 

@@ -1,3 +1,8 @@
+/**
+ * The bookkeeping of open streams for `RsocketEngine`. Streams are local if this side opened them, and remote
+ * otherwise. A stream's tag is the first byte of its request's metadata, and names its module, such as RPC or the bus.
+ * A pending request is a lightweight stand-in for a local stream that expects one response.
+ */
 import { int31Max } from './frame.js';
 import type { PendingRequest } from './pending-request.js';
 import type { RsocketStream } from './stream.js';
