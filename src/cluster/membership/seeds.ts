@@ -1,3 +1,7 @@
+/**
+ * Parses and resolves the `seeds` option. A seed is an address of another node, to which this node sends its request to
+ * join the cluster. `SeedLoop` resolves them again for each attempt.
+ */
 import { type Address, addressToText, findAddress } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 import type { HostResolver } from '../../io/transport/host-resolver.js';
@@ -62,7 +66,10 @@ export class SeedFinder {
     await Promise.all(entries.map((entry) => (listPattern.test(entry) ? lookUpList(entry) : lookUpOne(entry))));
   }
 
-  /** Runs a lookup. Returns an empty list if it fails, or if it is still running from an earlier attempt. */
+  /**
+   * Runs a lookup. Returns an empty list if it fails, or if it is still running from an earlier attempt. `key` is the
+   * entry being resolved, or `''` for the user's seeds function.
+   */
   async #once(
     key: string,
     listener: SeedListener,
@@ -90,7 +97,10 @@ export function checkSeeds(source: SeedSource): void {
   }
 }
 
-/** Returns true if the only seed is `own`. A function may return others later. */
+/**
+ * Returns true if there is no seed other than `own`, this node's address. Always false for a function, which may return
+ * others later.
+ */
 export function hasNoSeeds(source: SeedSource, own: string): boolean {
   return typeof source !== 'function' && splitSeeds(source).every((entry) => entry === own);
 }

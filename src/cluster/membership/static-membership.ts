@@ -74,14 +74,15 @@ export const unknownEpoch = 0;
 
 /**
  * Membership by a fixed list, for clusters that never change and networks that gossip cannot pass. It sends nothing
- * itself, and relies on the evidence that the links pass to `report`.
+ * itself, and relies on the evidence that the links (the TCP connections to the other members) pass to `report`. An
+ * epoch identifies one run of a node, and is higher for each later one.
  *
  * All listed nodes are members from the start, `suspect` and with `unknownEpoch`. A link that reaches one makes it
  * `alive`, and the end or silence of that link makes it `suspect`. After `failAfterMs` more, that epoch is reported as
  * `failed`, and the member is again `suspect` with `unknownEpoch`. A member is therefore never removed from the list.
  *
- * Metadata and table digests of other nodes are not exchanged, and there is no user gossip. Tables are repaired over
- * links alone.
+ * Metadata and the digests of shared tables are not exchanged, and there is no user gossip. Those tables are repaired
+ * over links alone.
  */
 export class StaticMembership implements Membership {
   /** Health, partition and quorum. */
@@ -176,7 +177,8 @@ export class StaticMembership implements Membership {
   }
 
   /**
-   * Stops counting a member against the quorum because its process has provably ended. See `PartitionWatch.markEnded`.
+   * Stops counting a member against the quorum because its process has provably ended. Naming a running member can give
+   * both sides of a partition a quorum.
    */
   markEnded(node: NodeId): void {
     this.#partition.markEnded(node);
@@ -186,6 +188,7 @@ export class StaticMembership implements Membership {
     return this.#lastEpochs.find(name);
   }
 
+  /** Takes an epoch above one that a peer remembers for this name, unless the current one is at least as high. */
   learnOwnEpoch(epoch: number): void {
     if (this.#stopped || epoch <= this.#self.epoch || !hasEpochAbove(epoch)) return;
     this.#self = { ...this.#self, epoch: drawEpoch(0, epoch, this.#random) };

@@ -32,8 +32,9 @@ import { UserGossip } from './user-gossip.js';
 
 /**
  * Implements `Membership` by gossip. It is the driver of the pure `SwimMachine`: it feeds the machine datagrams, timer
- * ticks and evidence from the links, and carries out its effects on the UDP socket. `SeedLoop` contacts the seeds, and
- * `SwimStreams` carries probes over links where UDP is blocked.
+ * ticks and evidence from the links (the TCP connections to other members), and carries out its effects on the UDP
+ * socket. `SeedLoop` contacts the seeds (the addresses at which to join), and `SwimStreams` carries probes over links
+ * where UDP is blocked.
  *
  * `start` resolves when the node has caught up with the members, or after `joinTimeoutMs`, when it starts alone if
  * nobody responded. It rejects if the node is refused, or is alone despite `joinRequired`. `leave` announces the
@@ -50,8 +51,10 @@ export class SwimMembership implements Membership {
   readonly #deps: SwimMembershipDeps;
   readonly #logger: Logger;
   readonly #options: ResolvedSwimMembershipOptions;
+  /** Encrypts and authenticates datagrams. Undefined in a cluster without a key. */
   readonly #datagramSeal: DatagramSeal | undefined;
   readonly #swim: SwimMachine;
+  /** The effects that each call of the machine gets, to send datagrams and report changes. */
   readonly #out: SwimEffects;
   readonly #loop: MembershipLoop;
   readonly #seeds: SeedLoop;
@@ -159,7 +162,8 @@ export class SwimMembership implements Membership {
   }
 
   /**
-   * Stops counting a member against the quorum because its process has provably ended. See `PartitionWatch.markEnded`.
+   * Stops counting a member against the quorum because its process has provably ended. Naming a running member can give
+   * both sides of a partition a quorum.
    */
   markEnded(node: NodeId): void {
     this.#partition.markEnded(node);
@@ -290,8 +294,8 @@ export class SwimMembership implements Membership {
   }
 
   #createEffects(): SwimEffects {
-    // Projects that share the default ports of one machine use labels to stay apart, so another label is then no
-    // mistake.
+    // A label is the name that keeps clusters apart. Projects that share the default ports of one machine set their
+    // own, so a datagram with another label is then no mistake.
     const isIsolatedByLabel = this.#options.hasGuessedSeeds && this.#options.swim.label !== defaultLabel;
     const foreign = new ForeignDatagramLog(
       this.#deps.clock,

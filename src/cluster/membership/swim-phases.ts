@@ -6,8 +6,9 @@ import type { SwimError, SwimPhase } from './machine/swim-effects.js';
 import { toClusterError } from './membership-errors.js';
 
 /**
- * Reports the phase changes of the state machine to listeners. It does so one turn later, because a listener may call
- * the state machine again.
+ * Reports the phase changes of the gossip state machine to listeners. The phase is this node's own progress, such as
+ * `joining`, `up` or `left`; it is `deposed` if a later node has taken its name. Listeners are called in the next turn
+ * of the event loop, because they may call the state machine again.
  */
 export class SwimPhases {
   readonly #clock: Clock;

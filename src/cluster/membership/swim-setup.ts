@@ -1,3 +1,7 @@
+/**
+ * The dependencies of `SwimMembership`, the membership by gossip, and the functions that build its state machine and
+ * its encryption from the options.
+ */
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
@@ -26,7 +30,9 @@ export interface SwimMembershipDeps {
   /** Required with `keys`, as is `secrets`. */
   readonly cipher?: Cipher;
   readonly secrets?: Secrets;
-  /** A catalogue shared by nodes that are simulated in one process. */
+  /**
+   * Stores the names and descriptions of members. Nodes that are simulated in one process share one, to save memory.
+   */
   readonly catalogue?: MemberCatalogue;
 }
 
@@ -50,7 +56,10 @@ export function createDatagramSeal(
   );
 }
 
-/** Creates the state machine, with a new epoch unless the options give one. */
+/**
+ * Creates the state machine. Unless the options give an epoch (the number that identifies this run of the node), it
+ * draws one from the clock. `parts.heard` receives the application messages that arrive by gossip.
+ */
 export function createSwimMachine(
   deps: SwimMembershipDeps,
   options: ResolvedSwimMembershipOptions,

@@ -4,8 +4,9 @@ import type { Unlisten } from '../../base/listeners.js';
 import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } from '../link/api.js';
 
 /**
- * Carries datagrams over links where UDP does not get through, as one request and one response. It does nothing until
- * links are attached.
+ * Carries gossip datagrams over links (TCP connections between nodes) where UDP does not get through, so that a member
+ * is not suspected for that alone. A probe and its response travel as one RSocket request-response. It does nothing
+ * until links are attached.
  */
 export class SwimStreams {
   readonly #receive: (from: string, bytes: Uint8Array) => void;

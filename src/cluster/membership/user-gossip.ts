@@ -10,7 +10,10 @@ import { UserListeners } from './user-listeners.js';
 /** Sends the messages of `UserGossip`. */
 export type GossipSender = Pick<Gossip, 'spread' | 'send'>;
 
-/** Validates outgoing application messages, and delivers incoming ones to the listeners of their topic. */
+/**
+ * Implements `node.gossip`, with which an application sends small best-effort messages in the datagrams of the
+ * membership protocol. Validates outgoing messages, and delivers incoming ones to the listeners of their topic.
+ */
 export class UserGossip implements Gossip {
   readonly #clock: Clock;
   readonly #logger: Logger;

@@ -13,7 +13,7 @@ import { pickSlots } from './probe-order.js';
 /** The sender of a sync request or response. */
 export interface SyncPeer {
   readonly address: string;
-  /** The sender's slot in the member table, or -1 if it is unknown. */
+  /** The sender's index (slot) in the member table, or -1 if it is unknown. */
   readonly slot: number;
   /**
    * Maximum size of a response to this sender, against amplification. Unlimited for a sender that proved to have the
@@ -23,13 +23,14 @@ export interface SyncPeer {
 }
 
 /**
- * Repairs member tables that differ. There is no periodic exchange of full tables: each acknowledgement carries a
- * digest, and a node whose table differs pulls only the ranges (leaves) with a different hash. A joining node also
- * fetches its first members this way.
+ * Repairs member tables that differ because gossip has missed an update. There is no periodic exchange of full tables:
+ * each acknowledgement of a probe carries a digest (the count and hash of the live members), and a node whose table
+ * differs pulls only the leaves with a different hash. A leaf is a group of members, chosen by the hash of their names.
+ * A joining node also fetches its first members this way.
  *
- * A request (`sync`) contains the leaf hashes. The response is a series of records and a `sync-end` with the
- * responder's digest. If the tables still differ, the requester sends its own digest back, so that the other node can
- * pull in turn.
+ * A request (`sync`) contains the leaf hashes. The response is a series of records, one per member, and a `sync-end`
+ * with the responder's digest. If the tables still differ, the requester sends its own digest back, so that the other
+ * node can pull in turn.
  *
  * Requests are rare while gossip is still spreading updates, and back off if they change nothing. Responses are
  * rate-limited. Whether a request changed anything is only decided when the next one is due, because datagrams can be
@@ -46,6 +47,7 @@ export class AntiEntropy {
   #waitMs: number;
   /** Time of the next request that is sent without a differing digest, or infinity. */
   #eagerAt = Number.POSITIVE_INFINITY;
+  /** End of the period after joining in which this node pulls without waiting for a differing digest. */
   #eagerUntil: MonotonicMs;
   /** The peer of the last request, until its `sync-end` arrives. */
   #pendingPeer: SyncPeer | undefined;
@@ -144,6 +146,7 @@ export class AntiEntropy {
     this.#sendRequest(now, { peer, introduces: false }, out);
   }
 
+  /** Sends a `sync`. `introduces` is true if the peer may not know this node yet. */
   #sendRequest(
     now: MonotonicMs,
     request: { readonly peer: SyncPeer; readonly introduces: boolean },
@@ -262,8 +265,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Sends the sender a later epoch of its name, if one is known. A process whose clock was set back has a lower epoch
-   * than its own tombstone, and only it can choose a higher one.
+   * Sends the sender a later epoch (run) of its name, if one is known. A process whose clock was set back has a lower
+   * epoch than the entry of its previous run, and only the process itself can choose a higher one.
    */
   #sendLaterGeneration(peer: SyncPeer & { readonly head: PacketHead }, out: SwimEffects): void {
     const { table } = this.#parts;

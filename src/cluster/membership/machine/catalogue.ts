@@ -1,7 +1,10 @@
 import { hashText } from '../../../base/hash.js';
 import { must } from '../../../base/assert.js';
 
-/** One generation of a member: its description of itself during one epoch. Only the member changes it. */
+/**
+ * One generation of a member: its description of itself during one epoch, which is one run of its process. Only the
+ * member changes it.
+ */
 export interface MemberGeneration {
   readonly name: string;
   readonly epoch: number;
@@ -9,7 +12,10 @@ export interface MemberGeneration {
   readonly address: string;
   readonly wireMin: number;
   readonly wireMax: number;
-  /** The incarnation that last changed the metadata. 0 if there was never any. */
+  /**
+   * The member's incarnation (its update counter within the epoch) that last changed the metadata. 0 if there was never
+   * any.
+   */
   readonly metadataVersion: number;
   readonly metadataHash: number;
   readonly metadataBytes: number;

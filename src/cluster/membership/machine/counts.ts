@@ -1,11 +1,14 @@
-/** The name of a counter of the state machine. Every dropped message is counted. */
+/**
+ * The name of a counter of the gossip state machine, exported as the metric `scalebus_swim_total`. Every dropped
+ * message is counted.
+ */
 export type SwimCount = keyof typeof zeroCounts;
 
 /** The value of each counter. Values only grow. */
 export type SwimCounts = Record<SwimCount, number>;
 
 // The names are values of a metric label, so they must not change. `stranger` is a sender that is not a member, `life`
-// a generation of a member, and `claim` a report of a new generation.
+// one run (generation) of a member, and `claim` a report that a member has restarted.
 const zeroCounts = {
   'datagrams-received': 0,
   'datagrams-sent': 0,

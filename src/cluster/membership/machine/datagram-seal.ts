@@ -9,14 +9,15 @@ import type { KeyRing } from './gossip-keys.js';
 import { ReplayWindow } from './replay-window.js';
 
 /**
- * Encrypts and authenticates datagrams, and rejects replayed ones:
+ * Encrypts and authenticates (seals) gossip datagrams under the cluster's shared keys, and rejects replayed ones:
  *
  *     mark 0x80: u8 | label hash: u32 | key hint: u8 | session: 7 bytes | number: u32 | sealed datagram
  *
- * Header and label are associated data of the cipher. A session is a random number that its sender chose; its key is
- * HMAC-SHA-256 of a cluster key over label and session. Each session may therefore encrypt 2^32 datagrams under random
- * nonces (NIST SP 800-38D, section 8.3), instead of all nodes together. The sender starts a new session when they are
- * used up or when the key ring changes. Numbers grow by one, and a sliding window over them rejects replays.
+ * The label is the name that keeps clusters apart, and the hint narrows down which cluster key was used. Header and
+ * label are associated data of the cipher. A session is a random number that its sender chose; its key is HMAC-SHA-256
+ * of a cluster key over label and session. Each session may therefore encrypt 2^32 datagrams under random nonces (NIST
+ * SP 800-38D, section 8.3), instead of all nodes together. The sender starts a new session when they are used up or
+ * when the key ring changes. Numbers grow by one, and a sliding window over them rejects replays.
  *
  * A forged datagram costs at most one decryption per key with that hint, because label and window are checked first.
  * New sessions are tried at a limited rate, so a flood of them cannot lock out known senders.
@@ -167,7 +168,10 @@ export interface DatagramSealOptions {
   readonly sealsMax: number;
 }
 
-/** Why a datagram was not decrypted. */
+/**
+ * Why a datagram was not decrypted. `label`: it belongs to another cluster. `plain`: it is not encrypted. `busy`: too
+ * many new sessions were tried recently.
+ */
 export type DatagramDropReason = 'label' | 'plain' | 'malformed' | 'unauthentic' | 'replay' | 'busy';
 
 /** First byte of an encrypted datagram. Wire versions are lower. */

@@ -12,7 +12,7 @@ interface Update {
   isFresh: boolean;
 }
 
-/** How long an update is fresh: for a share of its transmissions, but for no fewer than `least`. */
+/** How long an update is fresh: for the fraction `share` of its transmissions, but for no fewer than `least`. */
 export interface Freshness {
   readonly share: number;
   readonly least: number;
@@ -26,12 +26,12 @@ export interface UpdateTarget {
 }
 
 /**
- * The queue of updates that gossip spreads through the cluster. Each is sent `factor * ceil(log10(n + 1))` times: first
- * those that were sent least often, and among those the newest. There is one list per transmission count, so packing
- * takes time only for the updates that it packs.
+ * The queue of updates that gossip spreads through the cluster, such as "member x is suspect", in encoded form. With n
+ * members, each is sent `factor * ceil(log10(n + 1))` times: first those that were sent least often, and among those
+ * the newest. There is one list per transmission count, so packing takes time only for the updates that it packs.
  *
- * A fresh update justifies a datagram of its own. Later transmissions mostly reach members that already know; they
- * compensate for lost packets and can be piggybacked on other traffic.
+ * An update is fresh during its first transmissions, and then justifies a datagram of its own. Later transmissions
+ * mostly reach members that already know; they compensate for lost packets and can be piggybacked on other traffic.
  */
 export class Dissemination {
   readonly #factor: number;

@@ -21,7 +21,8 @@ export class GossipOrder {
   }
 
   /**
-   * Fills `into` with the next `count` distinct slots below `capacity` that pass `isEligible`. Returns how many it found.
+   * Fills `into` with the next `count` distinct slots (indexes into the member table) below `capacity` that pass
+   * `isEligible`. Returns how many it found.
    */
   pick(
     { capacity, count }: { readonly capacity: number; readonly count: number },

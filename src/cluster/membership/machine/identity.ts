@@ -1,3 +1,9 @@
+/**
+ * This node's identity in the gossip protocol. A generation is one run of a node under its name, and is identified by
+ * its epoch, which must be higher than that of every earlier run. The incarnation is a counter within one generation.
+ * The node raises it to refute a suspicion or to announce new metadata, because an update with a higher incarnation
+ * overrides earlier ones.
+ */
 import { hashBytes } from '../../../base/hash.js';
 import { emptyBytes } from '../../../base/bytes.js';
 import type { Random } from '../../../base/random.js';
@@ -30,10 +36,7 @@ export function hasEpochAbove(epoch: number): boolean {
 
 const randomRange = 1024;
 
-/**
- * This node's own generation (one run under its name, identified by the epoch) and incarnation. Only this class changes
- * them.
- */
+/** This node's own generation and incarnation. Only this class changes them. */
 export class SelfState {
   #generation: MemberGeneration;
   #incarnation = 0;
@@ -58,6 +61,7 @@ export class SelfState {
     if (metadata.length > 0) this.changeMetadata(metadata);
   }
 
+  /** The current generation. */
   get life(): MemberGeneration {
     return this.#generation;
   }

@@ -15,16 +15,18 @@ export interface JoinerDeps {
   readonly outbox: Outbox;
   readonly antiEntropy: AntiEntropy;
   readonly now: MonotonicMs;
+  /** Returns a sequence number for a ping, which its response echoes. */
   drawSeq(): number;
 }
 
 /**
  * Joins the cluster, resolves conflicts over this node's name, and owns the `SwimPhase`. `SwimMachine` and `Receiver`
- * call it.
+ * call it. A generation is one run of a node under its name. Its epoch must be higher than that of every earlier run,
+ * or other nodes ignore it.
  *
- * - `joining`: The node sends `join` to seeds, and each `welcome` says what the seed knows about its name. If that is
- *   an equal or later epoch, the node takes a higher one. If it is a live node at another address, `NameCheck` pings
- *   it: an ack leads to `refused`. Otherwise the node goes `up`.
+ * - `joining`: The node sends `join` to seeds (configured addresses), and each `welcome` says what the seed knows about
+ *   its name. If that is an equal or later epoch, the node takes a higher one. If it is a live node at another address,
+ *   `NameCheck` pings it: an ack leads to `refused`. Otherwise the node goes `up`.
  * - `up`: `join` also heals partitions, because a node that others consider failed learns it from the `welcome` and
  *   refutes it. A report of a later generation of its own name starts a `NameCheck` too. An ack leads to `deposed`,
  *   because the later node was started on purpose. Silence means that the report was stale or forged, and this node
@@ -130,10 +132,14 @@ export class Joiner {
     this.#renewEpoch(generation.epoch, out);
   }
 
+  /** Handles the ack of a ping. Returns true if it belonged to the name check. */
   acked(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
     return this.#applyNameVerdict(now, this.#check.acked(seq), out);
   }
 
+  /**
+   * Handles the response that another node now has the pinged address. Returns true if it belonged to the name check.
+   */
   gone(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
     return this.#applyNameVerdict(now, this.#check.gone(seq), out);
   }
@@ -142,6 +148,7 @@ export class Joiner {
     this.#applyNameVerdict(now, this.#check.tick(now, out), out);
   }
 
+  /** Postpones deadlines by the length of a stall of the event loop. */
   slip(byMs: number): void {
     this.#check.slip(byMs);
   }

@@ -1,7 +1,8 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
 /**
- * Remembers the highest epoch of each name for longer than the member table does. This lets a node whose clock was set
+ * Remembers the highest epoch of each node name for longer than the member table does. An epoch is taken from the clock
+ * when a node starts, and must be higher than that of its previous run. This record lets a node whose clock was set
  * back learn that its new epoch is too low.
  */
 export class LastEpochs {

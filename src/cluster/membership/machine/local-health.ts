@@ -1,7 +1,8 @@
 /**
  * Lifeguard's local health multiplier (Dadgar et al., section IV-A): an estimate of how unreliable this node's own
- * network and CPU are. A failed probe, a missing nack and an accusation against this node add one; an acknowledged
- * probe subtracts one. An unhealthy node waits longer before it suspects others.
+ * network and CPU are. A failed probe, a missing nack (the report of a member that was to probe on this node's behalf)
+ * and an accusation against this node add one; an acknowledged probe subtracts one. An unhealthy node waits longer
+ * before it suspects others.
  */
 export class LocalHealth {
   readonly #max: number;
