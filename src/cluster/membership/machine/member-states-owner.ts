@@ -3,13 +3,17 @@ import type { MemberGeneration } from './catalogue.js';
 import type { SwimEffects } from './swim-effects.js';
 import type { RecordMessage } from './messages.js';
 
-/** Callbacks through which `Facts` notifies and queries the other parts of the state machine. */
+/**
+ * Callbacks through which `MemberStates`, which applies gossiped updates to the member table, notifies and queries the
+ * other components of the state machine. A slot is a member's index in that table. A generation is one run of a node
+ * under its name.
+ */
 export interface MemberStatesOwner {
   /** Another node reports a later generation of this node's own name. */
   onLaterOwnGeneration(now: MonotonicMs, generation: MemberGeneration, out: SwimEffects): void;
   /** True if a later generation of the member at `slot` must first be confirmed by a response from its address. */
   isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean;
-  /** True while this node refutes accusations: from when it is up until it leaves. */
+  /** True while this node refutes reports that it is suspect or has failed: from when it is up until it leaves. */
   refutesAccusations(): boolean;
   /** Metadata of a member, if it has been fetched. */
   findMetadata(slot: number): Uint8Array | undefined;

@@ -13,17 +13,22 @@ import { isConfirmed, isExtended } from './verdict.js';
 /**
  * Applies the SWIM state transitions to the member table. It takes the `alive`, `suspect`, `failed` and `left` updates
  * of other nodes and the results of this node's probes, starts and ends suspicions, queues the resulting gossip, and
- * emits member events. An accusation against this node is refuted with a higher incarnation.
+ * emits member events.
+ *
+ * A slot is a member's index in the table. A generation (`life`) is one run of a member, identified by its epoch. The
+ * incarnation is a counter within one generation that only the member raises. This node raises its own to refute an
+ * accusation, which is a report that it is suspect, has failed or has left.
  *
  * The state of a member is ordered by (epoch, incarnation, alive < suspect < failed < left) and only moves up, so
  * updates may arrive in any order and more than once (SWIM, section 4.2). A failed or departed member stays as a
- * tombstone for `tombstoneMs`. A higher epoch is a new generation of the member: a live old one is reported as
- * `failed`, and the new one as `joined`.
+ * tombstone for `tombstoneMs`. When a higher epoch appears, a live old generation is reported as `failed`, and the new
+ * one as `joined`.
  *
  * Differences from the paper:
  * - A higher incarnation revives a failed member.
  * - The incarnation of a tombstone grows too, so that an old `alive` never wins.
- * - Another node's report that a member failed or left is not enough by itself; see `confirmDeath`.
+ * - With `confirmDeath`, another node's report that a member failed or left needs further evidence, so that one faulty
+ *   node cannot remove others.
  */
 export class MemberStates {
   readonly #parts: SwimParts;
@@ -88,7 +93,10 @@ export class MemberStates {
     if (slot >= 0) this.#accuse(now, slot, message, out);
   }
 
-  /** Records that this node's own probe of a member failed, or that the member's host refused a connection. */
+  /**
+   * Records that this node's own probe of a member failed or, with `refused`, that the member's host refused a
+   * connection.
+   */
   accuse(now: MonotonicMs, slot: number, refused: boolean, out: SwimEffects): void {
     const { table, self } = this.#parts;
     const { name, epoch } = table.generationOf(slot);
@@ -107,8 +115,8 @@ export class MemberStates {
   }
 
   /**
-   * Records that the link to a live member is silent while other links respond. This node's network evidently works, so
-   * missing datagrams no longer extend the suspicion.
+   * Records that the TCP link to a live member is silent while other links respond. This node's network evidently
+   * works, so missing datagrams no longer extend the suspicion.
    */
   accuseSilent(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { table, self, suspicions, gossip } = this.#parts;
@@ -392,8 +400,8 @@ export class MemberStates {
   }
 
   /**
-   * Transmissions to count in advance for a confirmation, so that it is gossiped less. All members already know of the
-   * suspicion, and another accuser only shortens it.
+   * For a further accusation of a suspect, returns how many of its gossip transmissions to skip. All members already
+   * know of the suspicion, and another accuser only shortens it.
    */
   #countedTransmissions({ from, refused }: SuspectMessage): number {
     const { options, gossip, table, self } = this.#parts;

@@ -4,18 +4,22 @@ import type { MemberStatus } from '../api.js';
 import type { MemberCatalogue, MemberGeneration } from './catalogue.js';
 
 /**
- * Log2 of the number of leaves of the digest. With 10,000 members a leaf covers about forty, which are all sent if one
- * of them differs. All leaf hashes fit into one datagram.
+ * Log2 of the number of leaves of the digest. A leaf is a group of members whose hashes are compared as one. With
+ * 10,000 members it covers about forty, which are all sent if one of them differs. All leaf hashes fit into one
+ * datagram.
  */
 export const leafBitsMax = 8;
 
 /**
- * All members that this node knows, including itself and tombstones. They are stored in typed arrays indexed by *slot*,
- * the number that `MemberCatalogue` assigns to a name. The table only stores: `Facts` decides which updates to apply.
+ * All members that this node knows, including itself and tombstones (members that failed or left). They are stored in
+ * typed arrays indexed by *slot*, the number that `MemberCatalogue` assigns to a name. Each has a generation, which
+ * describes its current run (epoch), and an incarnation, its update counter within that run. The table only stores:
+ * `MemberStates` decides which updates to apply.
  *
- * The table also maintains a digest of the live members (alive or suspect) for anti-entropy. Each leaf is the XOR of
- * hash(name, epoch, incarnation) over a range of name hashes. The digest ignores whether a member is suspect.
- * Suspicions end by themselves, and would otherwise make every node request differences while one spreads.
+ * The table also maintains a digest of the live members (alive or suspect), with which two nodes find where their
+ * tables differ. Each leaf is the XOR of hash(name, epoch, incarnation) over a range of name hashes. The digest ignores
+ * whether a member is suspect. Suspicions end by themselves, and would otherwise make every node request differences
+ * while one spreads.
  *
  * Invariant: every change to a live slot is enclosed by `#count(slot, -1)` and `#count(slot, 1)`, so the digest and the
  * counts always match the arrays.

@@ -21,9 +21,12 @@ import {
 import type { SwimMessage } from './messages.js';
 
 /**
- * A part of a datagram is `kind: u8, length: varint, body`. The length lets a reader skip unknown kinds, and unknown
- * bytes after the fields that it knows. Names are UTF-8 with a length, epochs take 7 bytes, other integers are
- * LEB128, hashes take 4 bytes.
+ * Encodes and decodes the messages of the gossip protocol (`SwimMessage`). A datagram carries several, and each is
+ * called a part.
+ *
+ * A part is `kind: u8, length: varint, body`. The length lets a reader skip unknown kinds, and unknown bytes after the
+ * fields that it knows. Names are UTF-8 with a length, epochs take 7 bytes, other integers are LEB128, hashes take 4
+ * bytes.
  */
 
 /** Appends one part. */
@@ -41,7 +44,10 @@ export function partToBytes(message: SwimMessage): Uint8Array {
   return writer.take();
 }
 
-/** The 16-bit hash that identifies an attached table on the wire. */
+/**
+ * The 16-bit hash that identifies an attached table on the wire. That is a replicated table, such as that of services,
+ * whose digest travels in acks.
+ */
 export function tableNumber(name: string): number {
   return hashText(name) & 0xffff;
 }

@@ -7,14 +7,16 @@ import { leafBitsMax } from './member-table.js';
 import type { Accusation, KnownGeneration, NumberedDigest, SyncMessage } from './messages.js';
 
 /**
- * Encoding of the fields that several SWIM messages share. A value out of range makes the reader fail, so that the
- * message counts as malformed.
+ * Encoding of the fields that several SWIM gossip messages share. A value out of range makes the reader fail, so that
+ * the message counts as malformed.
+ *
+ * An epoch identifies one run (generation) of a node, and an incarnation is that node's update counter within the run.
  */
 
 /** Highest incarnation. A member that reaches it starts a new epoch. Only forged messages get there. */
 export const incarnationMax = 0x7fff_ffff;
 
-/** Maximum number of attached tables whose digests an ack can carry. */
+/** Maximum number of attached tables: replicated tables, such as that of services, whose digests an ack carries. */
 export const attachedTablesMax = 16;
 
 /** Longest `host:port`: a DNS name of 253 bytes, brackets and a port. */

@@ -1,3 +1,10 @@
+/**
+ * The messages of the SWIM gossip protocol, which nodes exchange over UDP.
+ *
+ * `name` and `epoch` identify a generation, one run of a member. `incarnation` is a counter within that run, which the
+ * member raises to override reports that it is suspect or has failed. `seq` matches a response to its request. A relay
+ * is a member that pings another one on behalf of a node whose own ping got no response.
+ */
 import type { MemberStatus, TableDigest } from '../api.js';
 import type { MemberGeneration } from './catalogue.js';
 
@@ -46,7 +53,10 @@ export interface Digest {
   readonly hash: number;
 }
 
-/** Digest of an attached table. 16 bits of the hash of its name identify the table. */
+/**
+ * Digest of an attached table: a replicated table other than that of members, such as the table of services. `table` is
+ * 16 bits of the hash of its name.
+ */
 export interface NumberedDigest extends TableDigest {
   readonly table: number;
 }
@@ -141,7 +151,10 @@ export interface KnownGeneration {
   readonly address: string;
 }
 
-/** Requests the members of all leaves that differ from these `1 << bits` hashes. */
+/**
+ * Requests the members of all leaves that differ from these `1 << bits` hashes. A leaf is a group of members, chosen by
+ * the hash of their names.
+ */
 export interface SyncMessage {
   readonly kind: 'sync';
   readonly bits: number;

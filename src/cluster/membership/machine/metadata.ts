@@ -29,8 +29,9 @@ interface Pull {
 }
 
 /**
- * Fetches, caches and serves the metadata of members. Gossip carries only its version, hash and length. When these
- * change, the member is queued in `WorkQueue`, and `begin` starts a fetch, for at most `pullsMax` members at a time.
+ * Fetches, caches and serves the metadata of members: bytes with which an application describes its node. Gossip
+ * carries only its version, hash and length. When these change, the member's slot (its index in the member table) is
+ * queued in `WorkQueue`, and `begin` starts a fetch, for at most `pullsMax` members at a time.
  *
  * A fetch requests fixed-size ranges in a sliding window. The first attempt goes to the member itself, and every second
  * retry to a random alive member. The fetch ends when the content is complete, after `triesMax` retries without
@@ -89,7 +90,7 @@ export class Metadata {
     }
   }
 
-  /** Responds to a request for a range. Requests of unknown senders are dropped. */
+  /** Responds to a request for a range. Requests of unknown senders, whose slot is -1, are dropped. */
   respond(requester: SyncPeer, request: MetadataRequestMessage, out: SwimEffects): void {
     const { table, counts } = this.#parts;
     const slot = table.findSlot(request.name);

@@ -3,7 +3,7 @@ import type { SwimEffects } from './swim-effects.js';
 import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 
-/** Another generation with this node's name, which may be alive. */
+/** Another generation (run of a node, identified by its epoch) with this node's name, which may be alive. */
 export interface OtherGeneration {
   readonly epoch: number;
   readonly address: string;
@@ -13,8 +13,9 @@ export interface OtherGeneration {
 export type NameVerdict = { readonly kind: 'answers' | 'silent'; readonly other: OtherGeneration };
 
 /**
- * Checks whether another generation with this node's name responds at its address. It sends several pings, and
- * concludes `silent` if none is acknowledged within `nameCheckMs`. Only one check runs at a time.
+ * Detects that two running nodes have the same name. When `Joiner` learns of another generation with this node's name,
+ * this class checks whether it responds at its address. It sends several pings, and concludes `silent` if none is
+ * acknowledged within `nameCheckMs`. Only one check runs at a time.
  */
 export class NameCheck {
   readonly #parts: SwimParts;
@@ -69,6 +70,7 @@ export class NameCheck {
     return undefined;
   }
 
+  /** Postpones the ping and the deadline by the length of a stall of the event loop. */
   slip(byMs: number): void {
     this.#pingAt = after(this.#pingAt, byMs);
     this.#endAt = after(this.#endAt, byMs);

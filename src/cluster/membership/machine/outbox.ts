@@ -5,11 +5,11 @@ import type { SwimParts } from './swim-parts.js';
 
 /**
  * Builds, encrypts and sends all datagrams of the SWIM state machine. Each method builds its datagrams synchronously in
- * one shared buffer.
+ * one shared buffer. `slot` is the recipient's index in the member table, or -1 for an unknown node.
  *
- * Ordinary messages to a member carry two extras. A member that is suspect or considered failed gets that accusation,
- * so that it can refute it (Lifeguard's buddy system). Queued gossip fills the remaining space. Unknown nodes, for
- * which `slot` is -1, get neither.
+ * Ordinary messages to a member carry two extras. A member that is suspect or considered failed gets that accusation
+ * (the notice), so that it can refute it (Lifeguard's buddy system). Queued gossip fills the remaining space. Unknown
+ * nodes get neither.
  *
  * Without a cluster key, sender addresses can be forged. To prevent amplification, requests with long responses are
  * padded, and gossip is piggybacked on a response only if it goes to the member's known address.
@@ -70,8 +70,9 @@ export class Outbox {
   }
 
   /**
-   * Notifies a suspect of its suspicion. If the suspicion is private, only pings it, because any response ends that
-   * suspicion. No gossip is added: its few transmissions would be wasted on a member that is probably unreachable.
+   * Notifies a suspect of its suspicion. A private suspicion is one that is not gossiped, because this node's own
+   * network may be down. Any response ends it, so the suspect is then only pinged. No gossip is added: its few
+   * transmissions would be wasted on a member that is probably unreachable.
    */
   sendNotice(slot: number, out: SwimEffects): void {
     const { table, suspicions } = this.#parts;
@@ -111,7 +112,7 @@ export class Outbox {
     this.#send(to.address, out);
   }
 
-  /** Sends a request over a stream connection, after a datagram got no response. */
+  /** Sends a request over TCP, after a datagram got no response. */
   overStream(slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(slot);
     for (const message of messages) this.#writer.add(message);

@@ -6,12 +6,13 @@ import { sealedMark } from './datagram-seal.js';
 import type { SwimMessage } from './messages.js';
 
 /**
- * Layout of a datagram:
+ * Writes and reads the datagrams of the gossip protocol. Layout:
  *
  *     version: u8 | label hash: u32 | sender name: text | sender epoch: 7 bytes | parts...
  *     part: kind u8 | length varint | body
  *
- * With a cluster key, all of this is encrypted, see `datagram-seal.ts`. The label hash is at the same position.
+ * Each part is one message. The label is the name that keeps clusters apart. With a cluster key, all of this is
+ * encrypted (sealed) by `DatagramSeal`, whose header has the label hash at the same position.
  *
  * Version 0 is the *version notice*, the response of a node that cannot read the sender's version:
  * `0 | label hash | lowest u8 | highest u8`. Its format is the same in all releases.
@@ -85,7 +86,10 @@ export class PacketWriter {
   }
 }
 
-/** Result of opening a datagram. */
+/**
+ * Result of opening a datagram. `label`: it belongs to another cluster. `version`: this node cannot read its version.
+ * `notice`: it is a version notice. `sealed`: it is encrypted, although this node has no key.
+ */
 export type PacketOpening = 'ok' | 'label' | 'version' | 'notice' | 'malformed' | 'sealed';
 
 /**

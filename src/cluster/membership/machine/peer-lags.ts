@@ -1,8 +1,8 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
- * Tracks the lag of members: the event loop delay that a member reported or, after a failed probe, the duration of its
- * silence. Only lagging members have an entry.
+ * Tracks the lag of members, for `Member.lagMs`: the event loop delay that a member reported or, after a failed probe,
+ * the duration of its silence. Only lagging members have an entry, under their slot (their index in the member table).
  */
 export class PeerLags {
   readonly #late = new Map<number, number>();

@@ -28,7 +28,7 @@ export class PrivateSuspicions {
     return options.holdWhenDeaf && table.liveCount >= deafMembersMin && contactCheck.lastReceivedAt < waitedFrom;
   }
 
-  /** Suspects a member without notifying other nodes. */
+  /** Suspects the member at `slot`, its index in the member table, without notifying other nodes. */
   suspect(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { table, suspicions, suspectNotices, self } = this.#parts;
     if (!table.isAlive(slot) || this.#slots.length >= suspicionsMax) return;

@@ -2,9 +2,10 @@ import { mixHash } from '../../../base/hash.js';
 import type { Random } from '../../../base/random.js';
 
 /**
- * Visits every slot once per round, in an order that differs between nodes and rounds (SWIM, section 4.3). It uses a
- * keyed permutation (a four-round Feistel network over the next power of four) in place of a shuffled list. So a
- * round needs no memory, and a member that joins during a round gets a random place in it.
+ * Chooses the member that the failure detector probes next. It visits every slot (index in the member table) once per
+ * round, in an order that differs between nodes and rounds (SWIM, section 4.3). It uses a keyed permutation (a
+ * four-round Feistel network over the next power of four) in place of a shuffled list. So a round needs no memory, and
+ * a member that joins during a round gets a random place in it.
  */
 export class ProbeOrder {
   readonly #random: Random;

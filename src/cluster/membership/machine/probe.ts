@@ -15,11 +15,13 @@ export interface ProberDeps {
   readonly privateSuspicions: PrivateSuspicions;
   readonly outbox: Outbox;
   readonly now: MonotonicMs;
+  /** Returns a sequence number for a ping, which its response echoes. */
   drawSeq(): number;
 }
 
 /** The probe in progress. */
 interface Probe {
+  /** The target's index in the member table. */
   readonly slot: number;
   readonly epoch: number;
   readonly seq: number;
@@ -40,12 +42,13 @@ interface Probe {
  * probes one member, and at most one probe is in progress:
  *
  * - `direct`: A ping was sent.
- * - `indirect`: The ping timed out. Up to k relays ping the member, and a ping over a stream is tried. A late ack still
- *   counts.
- * - `answered`: A response arrived, or a link saw traffic from the member.
+ * - `indirect`: The ping timed out. Up to `indirectProbes` other members (relays) ping the target, and a ping over TCP
+ *   is tried. A relay that gets no ack reports that with a nack. A late ack still counts.
+ * - `answered`: A response arrived, or the TCP link to the member saw traffic.
  *
- * If the period ends without a response, the member is accused, or only suspected privately if this node received
- * nothing at all. Results also adjust `LocalHealth`, which scales the period and the timeout.
+ * If the period ends without a response, the member becomes suspect. That accusation is gossiped, unless this node
+ * received nothing at all and may itself be cut off (a private suspicion). Results also adjust `LocalHealth`, this
+ * node's estimate of its own reliability, which scales the period and the timeout.
  *
  * Additions to the paper: suspects are probed before their turn, and so are failed members that another node still
  * considers alive. Every second probe goes to this node's successor on a ring.
@@ -190,6 +193,7 @@ export class Prober {
     this.#outbox.toMember(slot, [{ kind: 'ping', seq, name, epoch }], out);
   }
 
+  /** Returns the slot of the next member to probe, or -1 if there is none. */
   #chooseTarget(): number {
     const { workQueue, table, options } = this.#parts;
     for (let slot = workQueue.takeProbe(); slot !== undefined; slot = workQueue.takeProbe()) {
