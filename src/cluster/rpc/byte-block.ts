@@ -9,12 +9,13 @@ export const sharedBytesMax = 1024;
 const blockBytes = 8192;
 
 /**
- * Bump allocator for short copies, which share blocks of memory. A separate `Uint8Array` above 64 bytes is allocated
- * outside the heap, which takes 1.2 us instead of 0.13 us and adds work for the garbage collector.
+ * Bump allocator for short copies of RPC payloads, which share blocks of memory. A separate `Uint8Array` above 64 bytes
+ * is allocated outside the heap, which takes 1.2 us instead of 0.13 us and adds work for the garbage collector.
  */
 export class ByteBlock {
   #bytes = emptyBytes;
   #buffer: ArrayBufferLike = emptyBytes.buffer;
+  /** Bytes of the current block that are taken. */
   used: number = 0;
 
   /** Reserves `byteCount` bytes, at most `sharedBytesMax`, and returns their offset. May start a new block. */

@@ -34,12 +34,13 @@ export interface ReceiverDeps {
 
 /**
  * Entry point for every datagram of the SWIM state machine, called by `SwimMachine.receive`. It decrypts the datagram,
- * checks its label, version and sender, and dispatches each message to the component that handles it. It also responds
- * to pings.
+ * checks its label (the name that keeps clusters apart), version and sender, and dispatches each message (part) to the
+ * component that handles it. It also responds to pings.
  *
  * While the node is joining, only `ack`, `gone`, `join` and `welcome` are handled. The pings of all components share
  * one series of sequence numbers, so an `ack` or `gone` is offered to each component in turn. Any accepted datagram
- * shows that this node's network works, and ends its private suspicions.
+ * shows that this node's network works, and ends its private suspicions: those that it did not gossip because it was
+ * receiving nothing at all.
  *
  * Invariants: bad input is dropped and counted, and never throws. Without a cluster key, `sync` and metadata responses
  * are limited by the length of the request (`amplificationMax`).
@@ -110,7 +111,8 @@ export class Receiver {
       }
     }
     if (!isAccused || !options.dogpile || !joiner.isUp) return;
-    // Gossip may not bring the refutation to this sender, or may have stopped carrying it.
+    // The sender has accused this node of being suspect or failed, so send it the refutation directly. Gossip may not
+    // reach it, or may have stopped carrying the refutation.
     const slot = findSender(table, origin.head);
     if (slot >= 0) outbox.sendAlive(slot, out);
   }
@@ -197,8 +199,8 @@ export class Receiver {
   }
 
   /**
-   * The `alive` record of the generation that has replaced the sender, if any. The sender would not learn of it
-   * otherwise, because no node gossips to it any more.
+   * The `alive` record of a later run (generation) of the sender's name, if one has replaced the sender. The sender
+   * would not learn of it otherwise, because no node gossips to it any more.
    */
   #successorOf(sender: Sender): readonly RecordMessage[] {
     const { table } = this.#deps.parts;
@@ -231,7 +233,10 @@ interface Sender extends SyncPeer {
   readonly head: PacketHead;
 }
 
-/** The sender's slot, or -1 if its name is unknown or the table has another epoch for it. */
+/**
+ * The sender's slot (its index in the member table), or -1 if its name is unknown or the table has another epoch for
+ * it.
+ */
 function findSender(table: SwimParts['table'], head: PacketHead): number {
   const slot = table.findSlot(head.name);
   return slot >= 0 && table.generationOf(slot).epoch === head.epoch ? slot : -1;
@@ -255,7 +260,7 @@ const foreignReasons: ReadonlyMap<string, ForeignReason> = new Map([
 ]);
 
 const noRecords: readonly RecordMessage[] = [];
-/** Length of a version notice. */
+/** Length of a version notice, the response to a datagram whose version this node cannot read. */
 const noticeBytes = 7;
 /**
  * Without encryption, a response is at most this many times as long as the request. QUIC (RFC 9000, section 8.1) uses

@@ -7,7 +7,8 @@ import type { SwimParts } from './swim-parts.js';
 /**
  * Schedules attempts to contact failed members. A partition heals only if some node keeps trying, however long ago the
  * members were lost. The whole cluster makes about one attempt per `reconnectPeriodMs` (a third as many after a long
- * time), and each node does its share. Addresses outlive tombstones; the oldest are dropped when there are too many.
+ * time), so each node waits that period times the number of members. An address is kept even after the member table has
+ * forgotten its member; the oldest are dropped when there are too many.
  */
 export class Reconnect {
   readonly #parts: SwimParts;

@@ -7,6 +7,7 @@ import type { SwimParts } from './swim-parts.js';
 /** A ping that this node sent on behalf of another node. */
 interface RelayedPing {
   readonly asker: string;
+  /** The requester's index in the member table. */
   readonly askerSlot: number;
   readonly askerSeq: number;
   nackAt: MonotonicMs;
@@ -15,8 +16,10 @@ interface RelayedPing {
 }
 
 /**
- * The relay's side of an indirect probe (SWIM's ping-req). It pings the target for another node, and forwards the ack,
- * or sends a nack if none arrives in the requested time. An ack that arrives after the nack is still forwarded.
+ * The relay's side of an indirect probe (SWIM's ping-req). A node whose ping got no response lets other members
+ * (relays) try, in case only its own path is broken. This class pings the target for that node and forwards the ack, or
+ * sends a nack (negative acknowledgement) if none arrives in the requested time. An ack that arrives after the nack is
+ * still forwarded.
  */
 export class Relay {
   readonly #parts: SwimParts;
@@ -38,8 +41,8 @@ export class Relay {
   }
 
   /**
-   * Handles a ping-req from `requester`. Requests of unknown senders are dropped, since they could make this node ping any
-   * address.
+   * Handles a ping-req from `requester`. Requests of unknown senders, whose `slot` is -1, are dropped, since they could
+   * make this node ping any address.
    */
   onPingRequest(
     now: MonotonicMs,
@@ -105,6 +108,7 @@ export class Relay {
     }
   }
 
+  /** Postpones all deadlines by the length of a stall of the event loop. */
   slip(byMs: number): void {
     for (const relayed of this.#pings.values()) {
       relayed.nackAt = after(relayed.nackAt, byMs);

@@ -1,6 +1,7 @@
 /**
- * Remembers which numbers of one sender were accepted (RFC 4303, section 3.4.3): the highest, and one bit for each of
- * the `windowMax` below it. Older numbers count as accepted.
+ * Detects replayed datagrams and duplicate gossip messages. It remembers which sequence numbers of one sender were
+ * accepted (RFC 4303, section 3.4.3): the highest, and one bit for each of the `windowMax` below it. Older numbers
+ * count as accepted.
  */
 export class ReplayWindow {
   readonly #bits = new Uint32Array(windowMax / 32);

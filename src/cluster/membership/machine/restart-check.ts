@@ -13,10 +13,11 @@ interface PendingCheck {
 }
 
 /**
- * Verifies a report that a live member has restarted, before the new generation replaces the old one. The new
- * generation must acknowledge a ping at its address, even if that address is unchanged. Otherwise one faulty node could
- * remove any member immediately, and without a cluster key anyone could. A report that is not confirmed in time is
- * dropped and not forwarded; it may come again. A member that has already failed or left needs no check.
+ * Verifies a gossiped report that a live member has restarted, before its new generation (its new run, with a higher
+ * epoch) replaces the old one. The new generation must acknowledge a ping at its address, even if that address is
+ * unchanged. Otherwise one faulty node could remove any member immediately, and without a cluster key anyone could. A
+ * report that is not confirmed in time is dropped and not forwarded; it may come again. A member that has already
+ * failed or left needs no check.
  */
 export class RestartCheck {
   readonly #parts: SwimParts;
@@ -40,7 +41,10 @@ export class RestartCheck {
     return next;
   }
 
-  /** Returns true if a later generation of the member at `slot` still needs confirmation, and starts a check for it. */
+  /**
+   * Returns true if a later generation of the member at `slot` (its index in the member table) still needs
+   * confirmation, and starts a check for it.
+   */
   isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean {
     const { table, counts, options } = this.#parts;
     const { name, epoch } = record.life;
@@ -61,8 +65,8 @@ export class RestartCheck {
   }
 
   /**
-   * Handles an ack. Returns the report that it confirms, which the caller must pass to `Facts.learn` before anything
-   * else.
+   * Handles an ack. Returns the report that it confirms, which the caller must pass to `MemberStates.learn` before
+   * anything else.
    */
   acked(seq: number, { name, epoch }: PacketHead): RecordMessage | undefined {
     const generation = this.#open.get(seq)?.record.life;

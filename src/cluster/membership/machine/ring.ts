@@ -15,7 +15,10 @@ export class Ring {
     this.#table = table;
   }
 
-  /** The slot of the successor of `own`, or -1 if there is none. */
+  /**
+   * The slot (index in the member table) of the successor of this node, whose slot is `own`. Returns -1 if there is
+   * none.
+   */
   successor(own: number): number {
     if (this.#table.hash === this.#hash && this.#successor >= 0 && this.#table.isLive(this.#successor)) {
       return this.#successor;

@@ -2,8 +2,9 @@ import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimParts } from './swim-parts.js';
 
 /**
- * Decides when the next gossip round is due: after a gossip period while there are fresh updates, after a probe period if
- * there are only older updates. Without updates there is no round.
+ * Decides when the next gossip round is due, in which this node sends its queued updates to a few members. That is
+ * after a gossip period while there are fresh updates (those that were sent only a few times), and after the longer
+ * probe period if there are only older ones. Without updates there is no round.
  */
 export class GossipRounds {
   readonly #parts: SwimParts;

@@ -12,10 +12,12 @@ import type { SwimParts } from './swim-parts.js';
 import { ReplayWindow } from './replay-window.js';
 
 /**
- * Sends and receives application messages over gossip. A `spread` message is forwarded like a membership update, in the
- * space that those updates leave free. Each origin numbers its messages, and a replay window filters out duplicates.
- * When the table of origins is full, those that have been silent for `originIdleMs` are evicted. If there are none,
- * messages of new origins are dropped.
+ * Sends and receives the application messages of `node.gossip`. A `direct` message goes to one member. A `spread`
+ * message goes to all: it is forwarded like a membership update, in the space that those updates leave free.
+ *
+ * The origin of a message is the node that first sent it. Each origin numbers its messages, and a replay window filters
+ * out duplicates. When the table of origins is full, those that have been silent for `originIdleMs` are evicted. If
+ * there are none, messages of new origins are dropped.
  */
 export class Spread {
   readonly #parts: SwimParts;
@@ -75,7 +77,10 @@ export class Spread {
     this.#onMessage({ from: { name, epoch }, topic, bytes: bytes.slice(), direct: false });
   }
 
-  /** Delivers a `direct` message. Messages of unknown senders are dropped. */
+  /**
+   * Delivers a `direct` message. It is dropped if `from.slot` is -1, which means that the sender is not in the member
+   * table.
+   */
   receiveDirect(from: { readonly slot: number; readonly head: NodeId }, message: DirectMessage): void {
     if (from.slot < 0) {
       this.#parts.counts['drop-stranger'] += 1;

@@ -10,11 +10,12 @@ interface Schedule {
 }
 
 /**
- * Schedules repeated notices to a suspect about its suspicion, so that a few lost datagrams do not remove a live
- * member.
+ * Schedules repeated notices to a suspect, so that a few lost datagrams do not remove a live member. A notice is a
+ * datagram that informs the member that it is suspected. A live member responds with a refutation, which ends the
+ * suspicion.
  *
  * Gossip and probes are not enough in a partition: most transmissions of a refutation go to unreachable members, and
- * failed probes lower local health until a probe period is longer than a suspicion.
+ * failed probes make this node slow down until a probe period is longer than a suspicion.
  */
 export class SuspectNotices {
   readonly #isEnabled: boolean;
@@ -41,7 +42,7 @@ export class SuspectNotices {
     this.#schedules.set(suspicion, { left: noticesMax, nextAfterMs: suspicion.times.minMs * firstShare });
   }
 
-  /** Calls `notify` with each suspect whose notice is due. */
+  /** Calls `notify` with the slot (index in the member table) of each suspect whose notice is due. */
   tick(now: MonotonicMs, notify: (slot: number) => void): void {
     for (const [suspicion, schedule] of this.#schedules) {
       const { slot, startedAt, times } = suspicion;

@@ -1,3 +1,8 @@
+/**
+ * The timing of suspicions. A member that does not respond to a probe becomes suspect, and is declared failed unless it
+ * refutes that before a deadline. An accuser is a member that reports the suspicion. Each further one is a
+ * confirmation, which brings the deadline forward.
+ */
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import type { SwimOptions } from './swim-options.js';
 
@@ -30,6 +35,7 @@ export function suspicionMs(times: SuspicionTimes, confirmed: number): number {
 
 /** An open suspicion of one member. */
 export interface Suspicion {
+  /** The suspect's index in the member table. */
   readonly slot: number;
   readonly incarnation: number;
   times: SuspicionTimes;
@@ -46,7 +52,7 @@ export interface Suspicion {
   remover: string | undefined;
   /** True if this node's own probe failed too. */
   own: boolean;
-  /** True if the suspicion has not been gossiped. See `PrivateSuspicions`. */
+  /** True if the suspicion has not been gossiped, because this node was receiving nothing and may itself be cut off. */
   isPrivate: boolean;
   /** Limit for all extensions together, so that a node that never receives anything still reaches a verdict. */
   extendableMs: number;
@@ -57,8 +63,8 @@ export interface Suspicion {
 }
 
 /**
- * The open suspicions of this node, at most one per slot, and their deadlines. This class only keeps time: `Facts`
- * opens and closes suspicions, and removes a member when `takeDue` returns its suspicion.
+ * The open suspicions of this node, at most one per member, and their deadlines. This class only keeps time:
+ * `MemberStates` opens and closes suspicions, and removes a member when `takeDue` returns its suspicion.
  *
  * A deadline moves earlier when further members confirm the suspicion, when connections to the suspect are refused, or
  * when another node has declared it failed. It moves later only for time in which this node could not have received a
@@ -88,7 +94,10 @@ export class Suspicions {
     return this.#open.get(slot);
   }
 
-  /** Starts a suspicion. `isPatient` raises its minimum timeout to the maximum, but not above `patientMaxMs`. */
+  /**
+   * Starts a suspicion. `isPatient` is for a member that was recently declared failed by mistake. It raises the minimum
+   * timeout to the maximum, but not above `patientMaxMs`.
+   */
   start(
     now: MonotonicMs,
     subject: { readonly slot: number; readonly incarnation: number },
@@ -115,7 +124,10 @@ export class Suspicions {
     return suspicion;
   }
 
-  /** Adds an accuser. Returns true if that changed the suspicion: the accuser is new and more were needed. */
+  /**
+   * Adds an accuser. `refused` means that it saw the suspect's machine refuse a connection. Returns true if that
+   * changed the suspicion: the accuser is new and more were needed.
+   */
   confirm(suspicion: Suspicion, accuser: string, refused: boolean): boolean {
     const { accusers, refusers, times } = suspicion;
     const refuses = refused && refusers.length < 2 && !refusers.includes(accuser);

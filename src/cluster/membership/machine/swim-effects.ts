@@ -1,8 +1,8 @@
 import type { MemberEvent } from '../api.js';
 
 /**
- * Phase of the state machine. `idle` → `joining` → `up` → `leaving` → `left`; `refused` ends a join, `deposed` ends
- * `up`.
+ * Phase of the gossip state machine: `idle` → `joining` → `up` → `leaving` → `left`. A join ends in `refused` if the
+ * name is taken or the versions are incompatible. `up` ends in `deposed` if a later node with the same name is running.
  */
 export type SwimPhase = 'idle' | 'joining' | 'up' | 'leaving' | 'left' | 'refused' | 'deposed';
 
@@ -11,7 +11,10 @@ export type SwimError =
   | { readonly kind: 'name-taken'; readonly address: string; readonly epoch: number }
   | { readonly kind: 'incompatible'; readonly address: string; readonly wireMin: number; readonly wireMax: number };
 
-/** Why another node's datagrams are rejected: its label or key differs, or only one side has a key. */
+/**
+ * Why another node's datagrams are rejected: its label (the name that keeps clusters apart) or cluster key differs, or
+ * only one side has a key.
+ */
 export type ForeignReason = 'other-label' | 'other-key' | 'has-no-key' | 'has-a-key';
 
 /** Side effects of the SWIM state machine, implemented by its driver. These methods MUST NOT call the state machine. */
@@ -19,8 +22,8 @@ export interface SwimEffects {
   /** Sends one datagram, which may be lost, delayed or duplicated. `bytes` are valid during the call only. */
   send(to: string, bytes: Uint8Array): void;
   /**
-   * Sends the bytes as a request over a stream. The driver passes the response, if one comes, to `receive`. `bytes` are
-   * valid during the call only.
+   * Sends the bytes as a request over TCP to the node `name` at the address `to`. The driver passes the response, if
+   * one comes, to `receive`. `bytes` are valid during the call only.
    */
   exchange(to: string, name: string, bytes: Uint8Array): void;
   /** A member joined, changed or was removed. Each event comes once and in order. */

@@ -1,3 +1,9 @@
+/**
+ * The parameters of SWIM, the gossip protocol that determines which nodes are members. Each node periodically probes
+ * one member with a ping. Without an ack, other members (relays) ping it too, and send a nack if they also get none.
+ * The member then becomes suspect, and is declared failed (the verdict) unless it refutes the suspicion in time. `n` is
+ * the number of members.
+ */
 import { ClusterError } from '../../../base/errors.js';
 
 /** The cluster label if none is configured. */

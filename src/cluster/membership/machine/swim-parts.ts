@@ -40,8 +40,8 @@ export interface SwimParts {
 }
 
 /**
- * Members to probe before their turn, and members whose metadata is missing. Both lists are bounded; when one is
- * full, new entries are dropped.
+ * Members to probe before their turn, and members whose metadata is missing, by slot (their index in the member table).
+ * Both lists are bounded; when one is full, new entries are dropped.
  */
 export class WorkQueue {
   readonly #probes: number[] = [];

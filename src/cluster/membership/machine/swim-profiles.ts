@@ -1,3 +1,7 @@
+/**
+ * Presets of the gossip protocol's options, behind the node profiles `local()`, `lan()` and `wan()`. A suspicion is the
+ * time that an unresponsive member gets before it is declared failed.
+ */
 import type { SwimOptions } from './swim-options.js';
 
 /**

@@ -14,8 +14,11 @@ import type { SwimView } from './view.js';
 
 /**
  * Membership of one node, as a pure state machine: SWIM (Das, Gupta, Motivala, 2002) with Lifeguard (Dadgar, Phillips,
- * Currey, 2018) and additions of our own. The driver calls `receive` for each datagram, `tick` at `nextAt` and `slip`
- * after a stall of the event loop, and carries out the `SwimEffects`.
+ * Currey, 2018) and additions of our own. The driver (`SwimMembership`) calls `receive` for each datagram, `tick` at
+ * `nextAt` and `slip` after a stall of the event loop, and carries out the `SwimEffects`.
+ *
+ * A generation (`life`) is one run of a member, identified by its epoch. The incarnation is the member's own counter
+ * within that run. A slot is a member's index in the member table.
  *
  * The phases are `idle` → `joining` → `up` → `leaving` → `left`. A name conflict or incompatible versions end a join
  * with `refused`, and a later node with the same name ends `up` with `deposed`. Probes and gossip run only in `up` and
@@ -23,14 +26,15 @@ import type { SwimView } from './view.js';
  *
  * Invariants:
  * - A member's state only moves up in the order (epoch, incarnation, alive < suspect < failed < left), so updates may
- *   arrive late, twice or in any order. The exception is a private suspicion, which is withdrawn locally.
- * - A node refutes an accusation by raising its own incarnation.
+ *   arrive late, twice or in any order. The exception is a private suspicion, which was never gossiped and is withdrawn
+ *   locally.
+ * - A node refutes an accusation (a report that it is suspect or has failed) by raising its own incarnation.
  * - Bad input from other nodes is dropped and counted; it never throws.
  *
  * Files of this directory:
  * - `joiner`, `name-check`: joining, and two nodes with the same name
  * - `probe`, `probe-order`, `ring`, `relay`, `round-trips`: failure detection
- * - `facts`, `suspicion`, `verdict`, `private-suspicions`: the state of each member
+ * - `member-states`, `suspicion`, `verdict`, `private-suspicions`: the state of each member
  * - `member-table`, `catalogue`, `view`: storage of the members
  * - `dissemination`, `rounds`, `gossip-order`: gossip of updates
  * - `anti-entropy`: repair of tables that differ
@@ -165,7 +169,7 @@ export class SwimMachine {
   }
 
   /**
-   * Handles evidence from a link about a member. It can satisfy a probe, trigger one or start a suspicion, but never
+   * Handles evidence from the TCP link to a member. It can satisfy a probe, trigger one or start a suspicion, but never
    * removes a member by itself.
    */
   report(now: MonotonicMs, evidence: LinkEvidence, out: SwimEffects): void {
@@ -271,9 +275,9 @@ export class SwimMachine {
   }
 
   /**
-   * Accuses a member whose machine refused a connection, and gossips a newly counted refusal immediately. The queue
-   * holds one update per member, so the verdict or another accusation could replace it before the next round, and the
-   * other refuser would wait for the full suspicion timeout.
+   * Accuses a member whose machine refused a connection, and gossips a newly counted refusal immediately, because two
+   * refusals shorten a suspicion. The queue holds one update per member, so another update could replace this one
+   * before the next round. A second node that saw a refusal would then wait for the full suspicion timeout.
    */
   #accuseRefusing(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { parts, facts } = this.#engine;

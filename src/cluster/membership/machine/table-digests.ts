@@ -6,7 +6,11 @@ import { tableNumber } from './message-codec.js';
 import { attachedTablesMax } from './message-fields.js';
 import type { NumberedDigest } from './messages.js';
 
-/** Digests of attached tables: sends our own in acknowledgements and passes those of other nodes to the tables. */
+/**
+ * Lets replicated tables, such as that of services, notice a missed update without traffic of their own. Each attaches
+ * under a name and provides a digest, which is its revision and hash. This class supplies this node's digests for the
+ * acks of gossip probes, and passes those of other nodes to the tables.
+ */
 export class TableDigests {
   readonly #sources = new Map<number, { readonly name: string; readonly source: DigestSource }>();
 

@@ -1,3 +1,8 @@
+/**
+ * Rules for the verdict on a suspect: the decision that an unresponsive member has failed and is removed.
+ * `MemberStates` applies them, so that neither one faulty node nor an outage of this node's own network removes a
+ * healthy member.
+ */
 import type { MonotonicMs } from '../../../base/clock.js';
 import { deafMembersMin, type SwimParts } from './swim-parts.js';
 import type { Suspicion } from './suspicion.js';

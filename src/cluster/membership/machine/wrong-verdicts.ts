@@ -1,10 +1,11 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
- * Tracks members that returned with the same epoch after they had been declared failed. The verdict was wrong, so for
- * ten minutes their suspicions have the maximum length, up to `patientMaxMs`. A member that is repeatedly partitioned
- * for less than that is then removed once instead of each time. The cost: if it really fails soon after its return, it
- * is removed later. It still becomes suspect as early as any other member.
+ * Tracks members that returned without a restart after they had been declared failed, by slot (their index in the
+ * member table). That verdict was wrong, so for ten minutes a suspicion of such a member has the maximum length, up to
+ * `patientMaxMs`. A member that is repeatedly partitioned for less than that is then removed once instead of each time.
+ * The cost: if it really fails soon after its return, it is removed later. It still becomes suspect as early as any
+ * other member.
  */
 export class WrongVerdicts {
   readonly #at = new Map<number, MonotonicMs>();
