@@ -1,5 +1,7 @@
 /**
- * Wire format of the metadata of a call between nodes. It takes about ten bytes once the receiver knows the route:
+ * Wire format of the metadata of an RPC call between nodes. A route is the service, instance and method that a call
+ * goes to. The caller numbers its routes on each link (its connection to a peer), so the metadata takes about ten bytes
+ * once the receiver knows the route:
  *
  *     u8 version, u8 flags, varint route
  *     [define]    text service, text instance id, text method    remembered as `route`, unless that is 0
@@ -7,9 +9,9 @@
  *     [depth]     varint depth
  *     [headers]   varint count, (text, text) each
  *
- * Every request defines its route until one of them has received a response. Before that the receiver might not know
- * the number, because a long request may arrive after a short one that was sent later. Trace context and baggage are
- * headers.
+ * Fields in brackets are present only with their flag. Every request defines its route until one of them has received a
+ * response. Before that the receiver might not know the number, because a long request may arrive after a short one
+ * that was sent later. Trace context and baggage are headers.
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { headersBytesMax, headersMax, serviceNameBytesMax, wireVersionMin } from '../../base/limits.js';
@@ -26,6 +28,7 @@ export interface Route {
 export interface CallHead {
   /** Time left until the deadline. 0 if there is none. */
   readonly remainingMs: number;
+  /** Number of nested calls that led to this one, itself included. It is limited, to stop call loops. */
   readonly depth: number;
   readonly headers: Readonly<Record<string, string>> | undefined;
   /** The RSocket client for which another node makes the call. It travels in `callerHeader`. */
@@ -56,8 +59,8 @@ export const flagDefine = 1;
 const flagDepth = 2;
 const flagHeaders = 4;
 /**
- * The request is not a call but carries codec definitions in its data; see `link-values.ts`. No other flag is set.
- * Releases that do not know this flag respond with `invalid`.
+ * The request is not a call. Its data has codec definitions, such as field names, to which later values refer by
+ * number. No other flag is set. Releases that do not know this flag respond with `invalid`.
  */
 export const flagDefinitions = 8;
 

@@ -41,9 +41,10 @@ const storage = new AsyncLocalStorage<Stored | undefined>();
 let storageUsers = 0;
 
 /**
- * Tracks which served call the running code belongs to, so that calls made by a handler inherit its deadline, depth and
- * trace. Each node has one: the serving side enters it with `run`, and the calling side reads it with `outerOf` and
- * `inject`.
+ * Tracks which served call the running code belongs to, so that calls made by a handler inherit its deadline, its depth
+ * (the number of nested calls) and its trace. Each node has one: the serving side enters it with `run`, and the calling
+ * side reads it with `outerOf` and `inject`. It also stores the request context of `node.context`, on nodes that have
+ * context propagation enabled.
  *
  * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. With
  * `inheritance: 'lazy'` it is therefore not used until the program creates the node's first client or calls
@@ -64,7 +65,7 @@ export class CallScope {
   #isWatched: boolean;
   /** True while this scope is counted in `storageUsers`. */
   #usesStorage = false;
-  /** Number of the `TurnClock` reading at which no trace SDK was found, or 0. */
+  /** Sequence number of the cached clock value (`TurnClock.reading`) at which no trace SDK was found, or 0. */
   #untracedReading = 0;
   #api: TraceApi | undefined;
   /** The call whose handler is running now, synchronously. */
@@ -119,7 +120,7 @@ export class CallScope {
 
   /**
    * Captures the context and trace that a streaming call inherits from the running code. Returns `undefined` if there
-   * are none.
+   * are none. `hasContexts` is true on a node with context propagation.
    */
   captureCaller(hasContexts: boolean): StreamCaller | undefined {
     const { context } = this;
@@ -207,8 +208,8 @@ export class CallScope {
   }
 
   /**
-   * Checks for a trace SDK at most once per clock reading, because the check takes half as long as the rest of planning
-   * a call.
+   * Checks for a trace SDK at most once while the clock keeps its cached value, because the check takes half as long as
+   * the rest of planning a call.
    */
   #hasTraceSdk(): boolean {
     const { reading } = this.#turn;

@@ -1,3 +1,8 @@
+/**
+ * Validates and transports `meta`, the strings of a request context (`node.context`), such as a tenant id. They travel
+ * in one header with the calls and events that code sends in that context, and are restored for the handlers. Only
+ * programs on nodes may set them, never external clients.
+ */
 import { ClusterError } from '../../base/errors.js';
 import { checkObject, findStringMapError, withoutUndefined } from '../../base/option-checks.js';
 import { utf8Length } from '../../base/text.js';
@@ -18,8 +23,8 @@ export const emptyStringMap: StringMap = Object.freeze({});
 const metaBytesMax = 2048;
 
 /**
- * Reads `meta` from received headers. It is ignored if malformed, and also if the `via` header is present, because a
- * hub node of an earlier release lets an edge set it.
+ * Reads `meta` from received headers. It is ignored if it is malformed, or if the message came from another cluster: a
+ * node of an earlier release lets a connected cluster (an edge) set the header.
  */
 export function readMeta(headers: StringMap): StringMap {
   const text = headers[metaHeader];

@@ -1,3 +1,8 @@
+/**
+ * The public types of context propagation (`node.context`) and of middleware. A request context follows a request
+ * through the handlers that it causes, across nodes. It carries strings such as a tenant id (`meta`), a deadline and a
+ * cancellation signal.
+ */
 import type { Observable } from 'rxjs';
 
 /** The context of the request that the running code works for. */

@@ -1,3 +1,8 @@
+/**
+ * Defines and compares contracts. A contract is the name, version and typed methods of a service, which its server and
+ * its callers share. A program builds one with `defineService`, from `call`, `stream`, `channel` and `oneWay`. An
+ * instance is one registration of a service on one node; `findMismatch` checks whether a caller's contract fits it.
+ */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { readField } from '../../base/errors.js';
 import { addHash, hashText } from '../../base/hash.js';

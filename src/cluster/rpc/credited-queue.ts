@@ -10,9 +10,9 @@ export interface CreditReturn {
 }
 
 /**
- * Buffers the received items of a stream for one reader, with credit-based flow control. The sender may be `window`
- * items ahead. When the reader has consumed half a window, the queue grants that much credit again, so that one message
- * covers several items.
+ * Buffers the received items of a stream for one reader, with credit-based flow control. Credit is the number of items
+ * that the sender may still send, so that it is at most `window` items ahead. When the reader has consumed half a
+ * window, the queue grants that much credit again, so that one message covers several items.
  */
 export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   readonly #window: number;
@@ -23,8 +23,8 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   onTaken: (() => void) | undefined;
   /**
    * If set, an item that arrives while a reader is waiting goes synchronously to this function instead. Its processing
-   * then counts against the time budget of its link. If the function throws, the reader gets the error, and the queue
-   * ends.
+   * then counts against the time budget of the connection that delivered it. If the function throws, the reader gets
+   * the error, and the queue ends.
    */
   consumeSync: ((item: T) => void) | undefined;
   /** The item that the reader may still be processing. Only used by `listHeld`. */

@@ -1,3 +1,9 @@
+/**
+ * An edge is a node or cluster in another place that is connected to a central cluster, its hub. A service on the other
+ * side of that connection appears as a proxy instance (a registration of the service) in this cluster. These functions
+ * name and recognize such instances.
+ */
+
 interface NamedInstance {
   readonly id: string;
   readonly tags: Readonly<Record<string, string>>;

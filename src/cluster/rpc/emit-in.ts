@@ -1,3 +1,8 @@
+/**
+ * Controls the async context (the state of each `AsyncLocalStorage`) in which an RxJS subscriber is notified. Without
+ * this, a subscriber runs in the context of whatever code emitted the value, and could inherit the deadline or the user
+ * of an unrelated request.
+ */
 import type { Subscriber } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import { createOperatorSubscriber } from 'rxjs/internal/operators/OperatorSubscriber';

@@ -10,8 +10,8 @@ export interface PipelineContexts {
   /** Enters the empty context, which belongs to no request. */
   readonly leave: EnterContext;
   /**
-   * Call it in the context of a subscriber. The returned check says whether a value may be processed in the context in
-   * which it arrives.
+   * Creates a check that returns true if a value may be processed in the context in which it arrives, and false if that
+   * context may belong to another request. Call it in the context of the subscriber that will use the check.
    */
   createCheck(): (value: unknown) => boolean;
 }
@@ -25,12 +25,13 @@ interface Operator {
 const sources = new WeakMap<Observable<unknown>, Observable<unknown>>();
 
 /**
- * Propagates request contexts through an RxJS pipeline. `source` emits each value in the context of that value's
- * request. An operator that queues or combines values, such as `concatMap`, would process one request's value in
- * another's context, and so leak `meta` between users.
+ * Propagates request contexts through an RxJS pipeline, for the Observables of `bus.observe`. A request context carries
+ * strings such as a user id (`meta`), which are sent with each call or event that is made in it. `source` emits each
+ * value in the context of that value's request. An operator that queues or combines values, such as `concatMap`, would
+ * process one request's value in another's context, and so leak `meta` between users.
  *
- * The result overrides `pipe` and `lift`, so that an `OperatorWatch` wraps each operator. A value keeps its context
- * where it is certain which input caused it, and otherwise gets the empty context.
+ * The result is guarded: it overrides `pipe` and `lift`, so that an `OperatorWatch` wraps each operator. A value keeps
+ * its context where it is certain which input caused it, and otherwise gets the empty context.
  *
  * `isOperand` means that the result is passed to an operator, so even a plain observer may lead to a queue.
  */
@@ -102,6 +103,7 @@ interface Cause {
 class OperatorWatch {
   readonly #stage: Stage;
   readonly #leave: EnterContext;
+  /** Returns true if a value may be processed in the current context. */
   readonly #isOwn: (value: unknown) => boolean;
   readonly #destination: Subscriber<unknown>;
   readonly #output: Subscriber<unknown>;
@@ -238,8 +240,9 @@ const guardedSubscribers = new WeakSet<object>();
  */
 export function guardUpstream(last: Subscriber<unknown>, contexts: PipelineContexts): void {
   guardedSubscribers.add(last);
-  // A subscriber adds itself in its constructor, before `emitIn` can mark it as an emitter, so `add` checks again.
-  // Subscribers upstream of such an emitter are not guarded.
+  // An emitter is a subscriber of `emitIn`, which chooses its contexts itself. A subscriber adds itself in its
+  // constructor, before `emitIn` can mark it as one, so `add` checks again. Subscribers upstream of such an emitter are
+  // not guarded.
   const wasEmitter = isEmitter(last);
   const add = last.add.bind(last);
   last.add = (teardown) => {

@@ -7,7 +7,8 @@ import type { Member, Membership } from '../membership/api.js';
 import type { SharedTable, TableChange, Tables } from '../table/api.js';
 
 /**
- * Stub membership and tables for a guest, which sees one member, its host, and that host's services. They are known
+ * Stub membership and tables for a guest: a program that has one connection to a server (its host) and is not a member
+ * of that cluster, such as the command line. It sees one member, the host, and that host's services. They are known
  * before the first call, so a guest needs neither gossip nor replicated tables, yet makes calls with the same code as a
  * node.
  */

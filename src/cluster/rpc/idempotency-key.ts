@@ -1,3 +1,7 @@
+/**
+ * The RPC layer's side of idempotency keys. A caller gives a call a key, and a repeated call with the same key gets the
+ * stored response instead of running the handler again. The store is supplied from outside, as a `ResponseStore`.
+ */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { ClusterError } from '../../base/errors.js';
 import type { CallContext, RegisterOptions } from './service-types.js';
@@ -13,6 +17,10 @@ export interface KeyedCall {
   readonly context: CallContext;
   /** The input before validation, because a schema may fill in a different default each time. */
   readonly input: unknown;
+  /**
+   * The method's input schema, how long its responses are stored (`keepAnswersMs`), and the function that scopes its
+   * keys, for example by user.
+   */
   readonly method: {
     readonly input?: StandardSchemaV1 | undefined;
     readonly idempotent: boolean;
@@ -30,7 +38,8 @@ export interface KeyedCall {
 export type ResponseStore = (call: KeyedCall) => Promise<unknown>;
 
 /**
- * The error with which a node without an `ResponseStore` rejects a keyed call. The caller then tries another instance.
+ * The error with which a node without a `ResponseStore` rejects a call that has a key. The caller then tries another
+ * instance.
  */
 export function refuseKey(): ClusterError {
   const remedy = 'give the cluster a registry, and serve it with a node of scalebus, not of scalebus/core';

@@ -6,7 +6,11 @@ const freeBytesMax = 2_097_152;
 /** Approximate heap size of one `Uint8Array` object. */
 const viewBytes = 100;
 
-/** A pool of buffers for copies of outgoing bytes. Allocating for each call costs much more than the copying. */
+/**
+ * A pool of buffers for copies of outgoing RPC payloads, which are needed when the original buffer may be reused before
+ * they are sent. Allocating for each call costs much more than the copying. Copies longer than `lentBytesMax` are not
+ * pooled.
+ */
 export class InputCopies {
   readonly #block = new ByteBlock();
   /** Unused buffers by capacity. */

@@ -6,8 +6,9 @@ import { instanceKey, readInstance, toInstance, writeInstance } from './instance
 import type { Registration } from './serving/registration.js';
 
 /**
- * A node's index of all service instances in the cluster, including its own. It is built from the replicated table
- * `services`.
+ * A node's index of all service instances in the cluster, including its own, from which callers choose where a call
+ * goes. An instance is one registration of a service on one node. The index is built from the replicated table
+ * `services`, in which each node writes one row for each of its instances.
  */
 export class InstanceDirectory {
   readonly #self: NodeId;

@@ -5,9 +5,10 @@ import { isRpcName } from './contract.js';
 import type { Registration } from './serving/registration.js';
 
 /**
- * Format of the rows of the table `services`. The key is `service/instance`, and the value is JSON:
- * `{ v: version, h: hash, m: { method: [kind number, idempotent 0 or 1, raw 0 or 1] }, t: tags, k?: 1 }`.
- * `k` is set if the instance stores responses for idempotency keys.
+ * Format of the rows of the replicated table `services`, in which each node announces its instances (its registrations
+ * of services) to the others. The key is `service/instance`, and the value is JSON:
+ * `{ v: version, h: hash, m: { method: [kind number, idempotent 0 or 1, raw 0 or 1] }, t: tags, k?: 1 }`. `k` is set if
+ * the instance stores responses for idempotency keys.
  */
 
 /** Maximum number of methods that are read from a row. */
