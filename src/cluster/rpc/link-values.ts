@@ -11,12 +11,13 @@ import { flagDefinitions } from './call-metadata.js';
 import { InputCopies } from './input-copies.js';
 
 /**
- * Provides the codec for call values on each link.
+ * Provides the codec for the inputs and results of calls on each link (the connection to one peer).
  *
- * A `LaneCodec` shortens values by referring to *definitions* that were sent earlier. Calls cannot carry definitions
- * themselves, because a call may be overtaken, cancelled before it is sent, or retried on another link. So each side
- * sends its definitions in separate requests, and uses only those that the peer has confirmed on this link. Until then,
- * and for peers that reject definitions, values are self-contained. A new link starts without definitions.
+ * A `LaneCodec`, called `lane` here, shortens values: what repeats, such as field names, is sent once as a
+ * *definition*, and later values refer to it by number. Calls cannot carry definitions themselves, because a call may
+ * be overtaken, cancelled before it is sent, or retried on another link. So each side sends its definitions in separate
+ * requests, and uses only those that the peer has confirmed on this link. Until then, and for peers that reject
+ * definitions, values are self-contained. A new link starts without definitions.
  */
 export class LinkValues {
   readonly #codec: Codec;
@@ -39,8 +40,8 @@ export class LinkValues {
   }
 
   /**
-   * The codec for a call on a link. `codec` is that of the method; a special one, such as the raw codec, is returned
-   * unchanged.
+   * The codec for a call on a link. `codec` is that of the method. It is returned unchanged if it is a special one,
+   * such as the raw codec, or if the peer is not a scalebus program (role `stock`).
    */
   codecFor(link: Link, codec: Codec): Codec {
     if (codec !== this.#codec || this.#lane === undefined || link.peer.role === 'stock') return codec;
@@ -70,8 +71,8 @@ export class LinkValues {
 }
 
 /**
- * The codec for calls on one link, in both directions. It is also the sink of the request that sends definitions, of
- * which at most one is in flight.
+ * The codec for calls on one link, in both directions. It is also the listener (`StreamSink`) for the response to the
+ * request that sends definitions, of which at most one is in flight.
  */
 export class LinkCodec implements Codec, StreamSink {
   readonly name: string;
@@ -159,7 +160,10 @@ export class LinkCodec implements Codec, StreamSink {
     return this.#lane.encode(decoder.decode(bytes, 0, bytes.length));
   }
 
-  /** Adds definitions of the peer. */
+  /**
+   * Adds definitions of the peer: the number of the first, followed by one block for each. Returns false if they are
+   * malformed or too many.
+   */
   define(reader: ByteReader): boolean {
     const from = reader.varint();
     for (let index = from; reader.remaining > 0; index += 1) {

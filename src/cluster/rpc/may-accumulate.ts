@@ -19,9 +19,12 @@ const accumulatingFiles = new Set(['scanInternals', 'mergeScan', 'switchScan']);
 let accumulatingSites: ReadonlySet<string> | undefined;
 
 /**
- * Returns true if an operator may be `scan`, `mergeScan` or `switchScan`, whose outputs contain earlier values. From
- * outside they behave exactly like `map`, `mergeMap` and `switchMap`, so only the call stack distinguishes them. Call
- * it from `add`, while the operator creates its first subscriber.
+ * Returns true if an RxJS operator may be `scan`, `mergeScan` or `switchScan`, whose outputs contain earlier values.
+ * `guardPipeline` needs to know, because such an output mixes several requests and must not run in the context of one
+ * of them.
+ *
+ * From outside they behave exactly like `map`, `mergeMap` and `switchMap`, so only the call stack distinguishes them.
+ * Call it from the `add` method of the operator's output, while the operator creates its first subscriber.
  */
 export function mayAccumulate(subscriber: object): boolean {
   const sites = readSites();

@@ -36,10 +36,13 @@ export interface HandlerRun
 }
 
 /**
- * Implements context propagation: runs each handler of the program in its request context and through the middleware,
- * and adds the context to what the handler sends. It exists only on a node with the option `context` or `middleware`.
+ * Implements context propagation (`node.context`). A request context has a deadline, a cancellation signal, and strings
+ * such as a tenant id (`meta`), which travel in a header. This class runs each handler of the program in its request
+ * context and through the middleware, and adds the context to what the handler sends. It exists only on a node with the
+ * option `context` or `middleware`.
  */
 export class NodeContexts implements Contexts {
+  /** Preserves the contexts of events in RxJS pipelines. */
   readonly observed: ObservedContexts;
   readonly #scope: CallScope;
   readonly #clock: Clock;
@@ -147,6 +150,7 @@ export class NodeContexts implements Contexts {
     return leftMs < requestedMs ? leftMs : requestedMs;
   }
 
+  /** Runs the middleware from position `index` on, and then `work`. */
   #enter(index: number, run: HandlerRun, context: OpenContext, work: () => unknown): unknown {
     const middleware = this.#middleware[index];
     if (middleware === undefined) return this.#scope.runIn(context, work);

@@ -79,14 +79,17 @@ export interface NodeRpcDeps {
   readonly foreignCodecs: readonly Codec[];
   /**
    * Permissions and quotas of accounts. If undefined, RSocket clients that act as accounts may call nothing, and the
-   * calls of edges are not counted.
+   * calls of edges (connected clusters) are not counted.
    */
   readonly accounts?: LinkAccounts;
-  /** See the node option `rsocketForwarding`. */
+  /**
+   * The node option `rsocketForwarding`: whether a call of an RSocket client is forwarded to another node if this one
+   * does not have the service.
+   */
   readonly forwardsClients?: boolean | undefined;
   /**
-   * Accounts the memory that handlers hold for callers that have gone, and for logins that read their items. @defaultValue
-   * nothing is counted
+   * Tracks the memory that handlers hold for callers that have gone, and that buffered stream items take for each
+   * login. @defaultValue nothing is counted
    */
   readonly usage?: ServingContext['usage'];
   /** How the metadata of calls is written. @defaultValue as between nodes */
@@ -327,6 +330,7 @@ export class NodeRpc implements RpcManager, Startable {
     return this.#clients.incompatible.add(listener);
   }
 
+  /** Sets the store of responses, so that this node accepts calls with an idempotency key. */
   keepAnswers(responseStore: ResponseStore): void {
     this.#serving.responseStore = responseStore;
   }

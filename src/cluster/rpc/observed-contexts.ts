@@ -19,7 +19,10 @@ interface Observed {
 }
 
 /**
- * Tracks the request contexts of the events that a program reads with RxJS, for `guardPipeline` and `Contexts.keep`.
+ * Tracks the request contexts of the events that a program reads with `bus.observe` and RxJS, for `guardPipeline` and
+ * `Contexts.keep`. A context carries the strings (`meta`) that the event's publisher has set, such as a user id. Where
+ * an operator queues or combines events, the pipeline continues in an empty context rather than in that of another
+ * event. `keep` restores the event's own.
  */
 export class ObservedContexts {
   readonly #scope: CallScope;
@@ -43,7 +46,10 @@ export class ObservedContexts {
     this.#logger = logger;
   }
 
-  /** Guards the pipeline behind `events`, which emits each event in its handler context. See `guardPipeline`. */
+  /**
+   * Wraps `events`, which emits each event in its handler context, so that RxJS operators piped onto it never process
+   * one event in the context of another.
+   */
   guard<Event extends object>(events: Observable<Event>): Observable<Event> {
     const empty = new OpenContext(emptyStringMap, []);
     this.#roots.add(empty);
@@ -97,9 +103,9 @@ export class ObservedContexts {
   }
 
   /**
-   * Creates a check that the current `meta` is right for a value. It must equal that of the subscriber, if the pipeline
-   * was subscribed on behalf of a request or an event. It must also equal that of the value, if this is an observed
-   * event, because `scan` can re-emit an earlier one.
+   * Creates a check that the current `meta` is right for a value. It must equal the subscriber's `meta`, if the
+   * pipeline was subscribed on behalf of a request or an event. If the value is an observed event, it must also equal
+   * that event's `meta`, because `scan` can re-emit an earlier event.
    */
   #createCheck(empty: OpenContext): (value: unknown) => boolean {
     const root = this.#scope.context?.root;

@@ -12,13 +12,17 @@ export interface WorkLimit {
   readonly isHandled?: boolean;
 }
 
-/** The implementation of `RequestContext` that is stored in the AsyncLocalStorage. */
+/**
+ * The implementation of `RequestContext` that is stored in the AsyncLocalStorage while a handler or `node.context.run`
+ * runs. It has the strings that are propagated with the request (`meta`), and the limits of the enclosing contexts, of
+ * which the earliest deadline and any abort apply.
+ */
 export class OpenContext implements RequestContext {
   readonly meta: StringMap;
   readonly limits: readonly WorkLimit[];
   /** The outermost context. All contexts within one run of a handler share it. */
   readonly root: OpenContext;
-  /** The nearest context with `detached`: this one, or one around it. */
+  /** The nearest context that was created with `detached`, and so inherits no limits: this one, or one around it. */
   readonly detachedAt: OpenContext | undefined;
   #signal: AbortSignal | undefined;
 

@@ -1,6 +1,7 @@
 /**
- * Pumps send the items of a stream or channel under credit-based flow control. The source is what a handler returns, or
- * the input that a caller passes to a channel. `startPump` chooses a pump by the kind of source:
+ * Pumps send the items of an RPC stream or channel under credit-based flow control. Credit is the number of items that
+ * the reader has requested and not yet got. The source is what a handler returns, or the input that a caller passes to
+ * a channel. `startPump` chooses a pump by the kind of source:
  *
  * - `IteratorPump` pulls from an iterable when there is credit.
  * - `CreditPump` passes the credit on to a `fromCredit` producer.

@@ -41,7 +41,10 @@ class RawCodec implements Codec {
   readonly name = 'application/octet-stream';
   readonly sent = new InputCopies();
   readonly #received = new ByteBlock();
-  /** The payload view that the last copy came from. With `#chunkNumber` it identifies the received chunk. */
+  /**
+   * The payload view that the last copy came from. With `#chunkNumber` it identifies the chunk, the bytes of one read
+   * from the connection, which usually contain many payloads.
+   */
   #view: PayloadView | undefined;
   #chunkNumber = 0;
   /** Start of the range of that chunk that has been copied into the block, up to `#copiedEnd`. */

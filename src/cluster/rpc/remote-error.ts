@@ -1,3 +1,7 @@
+/**
+ * Converts between `ClusterError` and the RSocket errors of a call. The RSocket error code preserves whether a handler
+ * may have run, which determines whether the caller can retry safely.
+ */
 import { type ErrorOrigin, readErrorBody, writeErrorBody } from '../../base/error-body.js';
 import { ClusterError, type ErrorCode } from '../../base/errors.js';
 import { streamErrorCodes, type StreamFault } from '../link/api.js';
@@ -36,6 +40,7 @@ export function readError(message: ErrorMessage, node: string): ClusterError {
 
 /**
  * Converts the failure of an RSocket stream to the outcome of the attempt on it. `node` is the node that was called.
+ * `end` is set for a client of a single server that has closed the connection.
  */
 export function toFailedAttempt(streamError: StreamFault, node: string, end?: ServerEnd): FailedAttempt {
   if (streamError.kind === 'remote') {

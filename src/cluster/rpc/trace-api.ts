@@ -5,8 +5,8 @@ import type * as openTelemetry from '@opentelemetry/api';
 export type TraceApi = typeof openTelemetry;
 
 /**
- * OpenTelemetry context key that marks a streaming call for which `traceCalls` supplies the trace and the span of each
- * read.
+ * OpenTelemetry context key that `traceCalls` sets while it creates a streaming call. That interceptor starts a span
+ * each time the stream is read, so the call must not capture the caller's trace itself.
  */
 export const tracedReadsKey: unique symbol = Symbol('traced reads');
 
