@@ -11,8 +11,9 @@ export interface SpanMaker {
 }
 
 /**
- * A stream with a span for each time that a program reads it, from the start of reading to the last item, the failure, or the moment when the
- * program stops. An iterator that is neither read to its end nor closed keeps its span open, as it keeps its call.
+ * Wraps the result of a streaming call for `traceCalls`, and records an OpenTelemetry span each time that a program
+ * reads it. The span lasts from the start of reading to the last item, the failure, or the moment when the program
+ * stops. An iterator that is neither read to its end nor closed keeps its span open, as it keeps its call.
  */
 export class TracedStream implements RpcStream<unknown> {
   readonly #inner: RpcStream<unknown>;

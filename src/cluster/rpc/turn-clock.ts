@@ -1,10 +1,12 @@
 import type { Clock, MonotonicMs } from '../../base/clock.js';
 
 /**
- * A cached clock for calls. Reading the real clock takes at least 66 ns, and one received chunk can start many calls
- * within microseconds. So one reading is reused until the current run of microtasks ends, but at most `usesMax` times.
- * If the program does long work between two calls of a run, the reading is stale for the second, and `staleMs` later
- * reports by how much.
+ * A cached clock for RPC calls. Reading the real clock takes at least 66 ns, and one chunk from a socket can start many
+ * calls within microseconds. So one reading (a value of the real clock) is reused until the current run of microtasks
+ * ends, but at most `usesMax` times.
+ *
+ * If the program does long work between two calls of a run, the reading is stale for the second, whose deadline would
+ * then come too early. `staleMs` later reports by how much.
  */
 export class TurnClock {
   readonly #clock: Clock;

@@ -1,3 +1,8 @@
+/**
+ * Gives the errors of RPC calls a useful stack. An error that is created for a received frame or a timer shows only
+ * library code. These functions replace its stack with the called method and the program's functions that await the
+ * call.
+ */
 import type { ClusterError } from '../../../base/errors.js';
 import { toFrames } from '../../../base/handler-bugs.js';
 import type { ClientMethod } from './calling-context.js';
@@ -7,7 +12,7 @@ export function nameCall(error: ClusterError, method: ClientMethod): void {
   replaceStack(error, toPlace(method), []);
 }
 
-/** `rejectAt` for the call of a service. */
+/** Rejects with `error`, whose stack then names the called method and the functions that await the call. */
 export function rejectAtCaller(method: ClientMethod, error: ClusterError): Promise<never> {
   return rejectAt(toPlace(method), error);
 }
@@ -31,10 +36,7 @@ function toPlace({ service, name }: ClientMethod): string {
   return `${service}.${name} (call of a service)`;
 }
 
-/**
- * Replaces the stack, because an error that was created for a received frame or a timer shows only library code. The
- * message is unchanged, because clients get it.
- */
+/** Replaces the frames of the stack. The message is unchanged, because clients get it. */
 function replaceStack(error: ClusterError, place: string, frames: readonly string[]): void {
   error.stack = [`${error.name}: ${error.message}`, `    at ${place}`, ...frames].join('\n');
 }

@@ -1,3 +1,12 @@
+/**
+ * The state behind outgoing RPC calls, and their planning. A plan is the timeout, depth (number of nested calls),
+ * headers and cancellation of one call. It combines the call's options with what the call inherits from the running
+ * code: from the outer call, whose handler is running, and from the request context (`node.context`), if the node has
+ * one.
+ *
+ * A streaming call inherits from two places: its caller, the code that called the method, and its reader, the code that
+ * later iterates the result.
+ */
 import { AbortListener } from '../../../base/abort-listener.js';
 import type { Clock } from '../../../base/clock.js';
 import type { ErrorOrigin } from '../../../base/error-body.js';
@@ -34,6 +43,7 @@ export interface CallingContext {
   readonly scope: CallScope;
   readonly contexts?: NodeContexts | undefined;
   readonly deadlines: TimerWheel;
+  /** Serves the calls whose chosen instance is on this node. */
   readonly server: RpcServer;
   readonly values: LinkValues;
   readonly routes: CallRoutes;
@@ -89,7 +99,10 @@ export interface CallPlan {
   readonly abort: AbortListener | undefined;
 }
 
-/** Plans a call, with what it inherits. Returns an error when the call cannot begin. */
+/**
+ * Plans a call, with what it inherits. `defaultMs` is its timeout if the options have none. Returns an error when the
+ * call cannot begin.
+ */
 export function planCall(method: ClientMethod, options: CallOptions, defaultMs: number): CallPlan | ClusterError {
   if (options[passedOn] === true) return planWithOuter(method, options, defaultMs, undefined);
   const { scope, contexts } = method.shared;

@@ -15,8 +15,10 @@ import type { RpcClients } from './rpc-clients.js';
 const uncounted = { add: () => undefined };
 
 /**
- * Returns a proxy method that forwards the call of an RSocket client to another node, or `undefined` if no other node
- * has the service. Throws `not-found` if none has the method. See docs/decisions/0134-other-languages.md.
+ * Lets an RSocket client, which is connected to one node, call services on any node. Returns a proxy method that
+ * forwards the call to another node, or `undefined` if no other node has the service. Throws `not-found` if none has
+ * the method. `usage` charges the buffered items of a stream to the client's account. See
+ * docs/decisions/0134-other-languages.md.
  */
 export function findForwarder(
   clients: RpcClients,

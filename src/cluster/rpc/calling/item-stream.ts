@@ -14,7 +14,10 @@ export interface RunningCall {
   cancel(): void;
 }
 
-/** Begins a call that passes its items to a receiver. Throws when the call cannot begin. */
+/**
+ * Begins a call that passes its items to `receiver`. `credit` is the number of items that the handler may send before
+ * more are requested. Throws when the call cannot begin.
+ */
 export type OpenCall<T> = (receiver: ItemReceiver<T>, credit: number) => RunningCall;
 
 /**
@@ -35,8 +38,8 @@ export class ItemStream<T> implements RpcStream<T> {
   }
 
   /**
-   * Reads the items, and accounts the memory of each in `held` from its arrival. If that rejects an item, the read ends
-   * with `overloaded` after the earlier ones.
+   * Reads the items under a memory limit: each counts in `held` from its arrival until the reader has processed it. If
+   * `held` rejects an item, the read ends with `overloaded` after the earlier ones.
    */
   async *readHeld(held: HeldItems): AsyncGenerator<T, void, undefined> {
     const { queue, call } = this.#read(held);

@@ -6,7 +6,11 @@ import { type CallHead, routesMax, traceCapability, writeCallMetadata } from '..
 import type { CallRoutes, ClientMethod } from './calling-context.js';
 import type { Target, TargetRoute } from './target.js';
 
-/** Writes the metadata of calls between nodes. Each link has a table of route numbers, so that a route is named only once. */
+/**
+ * Writes the metadata of calls between nodes. A route is the service, instance and method of a call. Each link (the
+ * connection to one peer) has a table of route numbers. Calls spell out (define) their route until the peer has
+ * responded to one, and then send only its number.
+ */
 export class LinkRoutes implements CallRoutes {
   /** The routes of each link by link id, then by service, instance and method. All clients of this node share them. */
   readonly #routes = new Map<number, Map<string, TargetRoute>>();

@@ -6,8 +6,9 @@ import { readError, writeError } from '../remote-error.js';
 import type { ResponsePort, ServedCall } from '../serving/served-call.js';
 
 /**
- * An attempt of a stream or channel call whose handler is on this node. Values are passed by reference; credit,
- * completion and errors work as over a link.
+ * An attempt of a stream or channel call whose handler is on this node, as the caller sees it. Values are passed by
+ * reference. Completion, errors and credit (the number of items that a side may still send) work as over a connection
+ * to another node.
  */
 export class LocalAttempt implements StreamAttempt {
   /** The handler's side of the attempt. */

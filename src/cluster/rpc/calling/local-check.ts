@@ -20,7 +20,7 @@ export class LocalCheck {
   #isInputUnchecked: boolean;
   #isResponseUnchecked: boolean;
 
-  /** `name` identifies the method in warnings. */
+  /** `name` identifies the method in warnings. `isStrict` is the option `checkValues`. */
   constructor(name: string, codec: Codec, logger: Logger, isStrict: boolean) {
     this.#name = name;
     this.#codec = codec;

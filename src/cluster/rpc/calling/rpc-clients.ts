@@ -38,8 +38,9 @@ export interface RpcClientsDeps {
 }
 
 /**
- * The calling side of a node. It builds clients for `NodeRpc`, and gives their `TargetPool`s the current instances,
- * links and member states.
+ * The calling side of a node's RPC. It builds clients for `NodeRpc`. Each method of a client has a `TargetPool`, which
+ * chooses among the instances (registrations of the service on nodes). This class gives the pools the current
+ * instances, links and member states.
  *
  * It holds no reference to a client, because a program may create one for each call. Instead of notifying pools, it
  * increments `revision` on each cluster change, and a pool refreshes at its next call. Clients of one contract without

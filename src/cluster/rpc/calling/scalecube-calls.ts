@@ -1,3 +1,7 @@
+/**
+ * Adapts outgoing calls to servers of ScaleCube Services, a Java microservice library on RSocket that has its own
+ * conventions for routing and errors.
+ */
 import { errorText, readField } from '../../../base/errors.js';
 import type { PayloadView } from '../../../base/payload-view.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
@@ -16,8 +20,8 @@ export function createScalecubeRoutes(route: ForeignRoute, format: ScalecubeHead
 }
 
 /**
- * ScaleCube sends an error as an ordinary response with the header `errorType`. This wraps the links so that such a
- * response fails the stream.
+ * ScaleCube sends an error as an ordinary response with the header `errorType`. This wraps `links`, whose only link is
+ * `inner`, so that such a response fails the stream.
  */
 export function withScalecubeErrors(links: Links, inner: Link, format: ScalecubeHeaders): Links {
   const link: Link = {

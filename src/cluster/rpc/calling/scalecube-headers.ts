@@ -2,7 +2,10 @@ import { ByteReader, ByteWriter } from '../../../base/bytes.js';
 import { readField } from '../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 
-/** The metadata of ScaleCube services is a map of headers. The server's configuration decides its encoding. */
+/**
+ * The RSocket metadata of ScaleCube Services, a Java microservice library, is a map of headers. The server's
+ * configuration decides its encoding.
+ */
 export interface ScalecubeHeaders {
   write(headers: Readonly<Record<string, string>>): Uint8Array;
   /** Returns one header; `undefined` if it is missing. Throws for malformed metadata. */

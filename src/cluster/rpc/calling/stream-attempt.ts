@@ -11,7 +11,10 @@ import { checkItemSize } from '../payload-size.js';
 import { decodeData } from '../raw-codec.js';
 import { type FailedAttempt, toFailedAttempt, type ServerEnd, writeError } from '../remote-error.js';
 
-/** One attempt of a stream or channel call, over a link or inside this node. */
+/**
+ * One attempt of a stream or channel call: one try on one instance, over a link to another node or inside this node.
+ * `StreamCall` opens a new one for each retry. Credit is the number of items that a side may still send.
+ */
 export interface StreamAttempt {
   /** Number of items that the caller may send now. */
   readonly credit: number;

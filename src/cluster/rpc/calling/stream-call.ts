@@ -20,7 +20,7 @@ import type { Target } from './target.js';
 
 /** Gets the items of one call. `ended` or `failed` comes once, and nothing after it. */
 export interface ItemReceiver<T> {
-  /** Memory accounting of the reader's buffered items. See `AttemptListener.isFull`. */
+  /** Memory accounting of the reader's buffered items. While `isFull`, a handler on this node may send no more. */
   readonly held?: { readonly isFull: boolean } | undefined;
   item(value: T): void;
   ended(): void;
@@ -35,16 +35,16 @@ export interface StreamCallParts {
   readonly input: unknown;
   readonly options: CallOptions;
   readonly plan: CallPlan;
-  /** Initial credit of the handler. */
+  /** Initial credit of the handler: the number of items that it may send before more are requested. */
   readonly credit: number;
   /** The captured context of the caller. `undefined` if the call inherits only from its reader. */
   readonly caller: StreamCaller | undefined;
 }
 
 /**
- * The calling side of one stream or channel call, created each time an `ItemStream` is read. It chooses an instance,
- * opens a `StreamAttempt` and passes the items to the receiver. For a channel it is also the target of the pump that
- * sends the caller's items.
+ * The calling side of one stream or channel call, created each time an `ItemStream` is read. It chooses an instance (a
+ * `Target`), opens a `StreamAttempt` on it and passes the items to the receiver. For a channel it is also the
+ * destination of the pump, which reads the caller's source as fast as the handler grants credit.
  *
  * - Trying: No item has moved yet. A failed attempt may be retried, preferably on another instance, if it certainly did
  *   not run or is an idempotent stream.
@@ -288,6 +288,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.#attemptFailed({ error, notExecuted: true, peerFailed: why === 'down' });
   }
 
+  /** The metadata of an attempt. A `remainingMs` of 0 means no deadline. */
   #head(): { remainingMs: number; depth: number; headers: CallPlan['headers'] } {
     const { timeoutMs, depth, headers } = this.#parts.plan;
     const left = this.deadlineAt - this.#parts.method.shared.turn.now();

@@ -37,7 +37,8 @@ export interface PoolParts {
 }
 
 /**
- * Chooses the instance for each call of one method. `choose` narrows the compatible, reachable instances by the call's
+ * Chooses the instance for each call of one method. An instance is one registration of the service on a node, and its
+ * `Target` adds this node's statistics about it. `choose` narrows the compatible, reachable instances by the call's
  * filter, by earlier failed attempts, and by circuit breakers and in-flight limits. The balancing strategy then picks
  * one.
  *
@@ -50,7 +51,10 @@ export class TargetPool {
   /** All compatible instances, reachable or not. A target survives refreshes, and with it its statistics. */
   readonly #targets = new Map<ServiceInstance, Target>();
   #reachable: readonly Target[] = [];
-  /** The reachable targets that a call without a filter may use. See `#prefer`. */
+  /**
+   * The reachable targets that a call without a filter may use. Instances in other clusters, and those of this node
+   * while it stops, are included only if there are no others.
+   */
   #preferred: readonly Target[] = [];
   /** Cached candidates for calls that filter only by node, as most calls of built-in services do. */
   readonly #atNode = new Map<string, readonly Target[]>();
@@ -167,8 +171,8 @@ export class TargetPool {
   }
 
   /**
-   * Prefers instances in this cluster to those of edges. A stopping node also avoids its own instances of the program's
-   * services, if there are others.
+   * Prefers instances in this cluster to those in connected clusters (edges). A stopping node also avoids its own
+   * instances of the program's services, if there are others.
    */
   #prefer(targets: readonly Target[]): readonly Target[] {
     const near = preferOwnCluster(targets);
@@ -186,7 +190,10 @@ export class TargetPool {
   }
 }
 
-/** Omits the instances of edges and of the hub, unless there are no others. */
+/**
+ * Omits the instances that stand for services of a connected cluster (an edge, or this cluster's hub), unless there are
+ * no others.
+ */
 function preferOwnCluster(targets: readonly Target[]): readonly Target[] {
   const near = targets.filter((target) => !isEdgeInstance(target.instance));
   return near.length === 0 || near.length === targets.length ? targets : near;

@@ -13,11 +13,14 @@ export interface TargetLimits {
   readonly inFlightMax: number;
 }
 
-/** The number of a route on one link, with cached metadata for calls on it. */
+/**
+ * A route (service, instance and method) on one link, with the number that stands for it in the metadata of calls, and
+ * cached metadata. Number 0 is not remembered by the peer.
+ */
 export interface TargetRoute {
   readonly link: Link;
   readonly number: number;
-  /** True once the peer has responded to a call that defined the route. */
+  /** True once the peer has responded to a call that spelled out the route. Later calls send only the number. */
   known: boolean;
   /** The remaining time that is encoded in `plain`. It is the same for most calls of a client. */
   plainRemainingMs: number;
@@ -25,7 +28,10 @@ export interface TargetRoute {
   plain: Uint8Array | undefined;
 }
 
-/** One method of one instance, with this node's statistics about it, for load balancing and the circuit breaker. */
+/**
+ * One method of one instance (a registration of a service on a node), with this node's statistics about it, for load
+ * balancing and the circuit breaker.
+ */
 export class Target implements SelectCandidate {
   readonly instance: ServiceInstance;
   readonly isLocal: boolean;
