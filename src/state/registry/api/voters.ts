@@ -1,4 +1,3 @@
-export type { VoterStatus } from '../machine/responses.js';
 export type { NodeRegistry, Voters } from '../node-registry.js';
 
 /**
