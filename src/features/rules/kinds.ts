@@ -258,7 +258,7 @@ function* compileDocument(
     limits,
   );
   if (rule.joins.some(({ kind }) => kind === 'map')) warnings.push('with: it has no shared maps');
-  // For a tenant, warnings are errors: such a pattern would stall all other tenants.
+  // For a tenant, warnings are errors. A slow regular expression, for example, would stall all other tenants.
   if (warnings.length > 0) {
     throw new ClusterError('invalid-options', `a tenant cannot use this: ${warnings.join('; ')}`);
   }
