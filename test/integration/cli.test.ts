@@ -188,7 +188,7 @@ describe('the command line, as processes', function commandLine() {
     assert.deepEqual([await pub.exit(), pub.out], [5, '']);
     assert.match(
       pub.errors,
-      /^scalebus: \[unavailable\] no node responds at 127\.0\.0\.1:1 \(nothing listens there\); start one/,
+      /^scalebus: \[unavailable\] no node answers at 127\.0\.0\.1:1 \(nothing listens there\); start one/,
     );
     const wrongRule = join(folder, 'wrong.yaml');
     writeFileSync(wrongRule, 'name: wrong\nfrom: /a\nwhere: velue > 1\nto: /b\n');

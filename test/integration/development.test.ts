@@ -97,6 +97,6 @@ describe('the processes of a developer', function development() {
       members.map(({ address }) => address),
       addresses.slice(1),
     );
-    await assert.rejects(connectGuest({ addresses, label: 'third' }), /no node with the label third responds/);
+    await assert.rejects(connectGuest({ addresses, label: 'third' }), /no node with the label third answers/);
   });
 });

@@ -249,7 +249,7 @@ describe('nodes', () => {
       assert.deepEqual(heard, ['unknown', 'handler-failed', 'unknown']);
       assert.equal(errors.length, 2);
       assert.match(errors[0] ?? '', /^a listener or hook of the event bus threw/);
-      assert.equal(errors[1], 'a listener of errors has thrown');
+      assert.equal(errors[1], 'an error listener has thrown');
       assert.equal(n1.state, 'stopped');
       await assertFree(cluster, 'n1');
     });

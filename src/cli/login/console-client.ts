@@ -44,7 +44,7 @@ export class ConsoleClient {
       return await this.#readJson(await this.#send(path, body, timeout));
     } catch (cause) {
       if (!timeout.aborted) throw ClusterError.from(cause, 'link-lost');
-      throw new ClusterError('deadline-exceeded', `${this.#url} has not responded in ${timeoutMs} ms`, { cause });
+      throw new ClusterError('deadline-exceeded', `${this.#url} has not answered in ${timeoutMs} ms`, { cause });
     }
   }
 
@@ -64,7 +64,7 @@ export class ConsoleClient {
         if (name === 'failed') throw toError(data);
         yield data;
       }
-      throw new ClusterError('link-lost', `${this.#url} has ended the response`);
+      throw new ClusterError('link-lost', `${this.#url} has ended the answer`);
     } catch (error) {
       if (signal?.aborted !== true) throw ClusterError.from(error, 'link-lost');
     } finally {
@@ -85,7 +85,7 @@ export class ConsoleClient {
       send(`${this.#url}api/${path}`, options, resolve)
         .on('error', (cause) => {
           reject(
-            new ClusterError('unavailable', `no console responds at ${this.#url} (${errorText(cause)})`, { cause }),
+            new ClusterError('unavailable', `no console answers at ${this.#url} (${errorText(cause)})`, { cause }),
           );
         })
         .end(body && JSON.stringify(body));

@@ -382,7 +382,7 @@ export class BusCore implements EventBus {
   /** Reports an error that no caller can catch. Never throws. */
   reportFault(fault: BusFault): void {
     this.#errorListeners.tellEach(fault, (error) => {
-      this.#deps.logger?.error('a listener of errors has thrown', {
+      this.#deps.logger?.error('an error listener has thrown', {
         node: this.#deps.self.name,
         ...thrownToFields(error),
       });

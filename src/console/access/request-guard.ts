@@ -272,11 +272,11 @@ function findCrossSiteError(request: ConsoleRequest): string | undefined {
  */
 function checkLocal(request: ConsoleRequest): PlainResponse | undefined {
   if (!isLoopbackHost(request.from)) {
-    return refusal(403, 'the console has no login, so it responds to only this machine');
+    return refusal(403, 'the console has no login, so it answers only this machine');
   }
   const host = readHeader(request, 'host')?.replace(/:\d+$/, '') ?? '';
   if (isLoopbackHost(host.replace(/^\[(.*)\]$/, '$1'))) return undefined;
-  return refusal(403, `the console has no login, so it responds only under localhost and 127.0.0.1, not under ${host}`);
+  return refusal(403, `the console has no login, so it answers only under localhost and 127.0.0.1, not under ${host}`);
 }
 
 function readBearer(request: ConsoleRequest): string | undefined {

@@ -120,7 +120,7 @@ async function dialFirst(
   // With a single address the reason helps: an unknown host name is not a node that is down.
   const why = addresses.length === 1 ? (dialErrorHints[String(last?.details)] ?? '') : '';
   const node = label === undefined ? 'node' : `node with the label ${label}`;
-  const text = `no ${node} responds at ${tried}${why}; start one, or give the address of a running one`;
+  const text = `no ${node} answers at ${tried}${why}; start one, or give the address of a running one`;
   throw new ClusterError('unavailable', text, { cause: last });
 }
 

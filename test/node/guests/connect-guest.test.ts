@@ -161,7 +161,7 @@ describe('a guest', () => {
     const lost = attachGuest(cluster, undefined, { addresses: ['n1:9', 'nowhere:1'], timeoutMs: 200 });
     await assert.rejects(cluster.settle(lost, 10_000), {
       code: 'unavailable',
-      message: '[unavailable] no node responds at n1:9, nowhere:1; start one, or give the address of a running one',
+      message: '[unavailable] no node answers at n1:9, nowhere:1; start one, or give the address of a running one',
     });
   });
 

@@ -25,7 +25,7 @@ export function fetchStatus(
       resolve(result);
     };
     const cancel = clock.setTimer(after(clock.now(), responseTimeoutMs), () => {
-      finish(new ClusterError('unavailable', `the node at ${address} does not respond to queries about the registry`));
+      finish(new ClusterError('unavailable', `the node at ${address} does not answer questions about the registry`));
     });
     const attempt = (): void => {
       const channel = dial(address, {
