@@ -22,7 +22,7 @@ async function findPauses(lifeMsOf: (connection: number) => number): Promise<rea
   }
   const parts: unknown = {
     dial: async () => ({ hub: 'hub', plan, close: nothing }),
-    streams: { offered: async () => [], undecided: () => [], listen: () => nothing, answered: nothing },
+    streams: { offered: async () => [], undecided: () => [], listen: () => nothing, markDecided: nothing },
     memory: { load: () => [], save: nothing },
     clock,
     random: new SeededRandom(1),

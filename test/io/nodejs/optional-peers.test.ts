@@ -10,7 +10,7 @@ describe('an optional package', () => {
   let folder: UserFolder;
   /** The loader of a program in the folder. */
   let load: typeof loadPeer;
-  let findFault: typeof findPeerError;
+  let findError: typeof findPeerError;
 
   const install = (name: string, version: string, code = `exports.version = '${version}';`): void => {
     folder.write(`node_modules/${name}/package.json`, JSON.stringify({ name, version, main: 'index.js' }));
@@ -22,9 +22,9 @@ describe('an optional package', () => {
     const outfile = join(folder.path, 'loader.mjs');
     const entryPoints = ['src/io/nodejs/optional-peers.ts'];
     await build({ entryPoints, outfile, bundle: true, packages: 'external', format: 'esm', platform: 'node' });
-    ({ loadPeer: load, findPeerFault: findFault } = (await import(pathToFileURL(outfile).href)) as {
+    ({ loadPeer: load, findPeerError: findError } = (await import(pathToFileURL(outfile).href)) as {
       loadPeer: typeof loadPeer;
-      findPeerFault: typeof findPeerError;
+      findPeerError: typeof findPeerError;
     });
   });
   afterEach(() => folder.remove());
@@ -35,11 +35,11 @@ describe('an optional package', () => {
   });
 
   it('is checked before its first use, without being loaded', async () => {
-    assert.match(String(await findFault('nodemailer', 'mail')), /^mail needs a client library: npm install nodemailer/);
+    assert.match(String(await findError('nodemailer', 'mail')), /^mail needs a client library: npm install nodemailer/);
     install('nodemailer', '6.0.0');
-    assert.match(String(await findFault('nodemailer', 'mail')), /^mail does not work with nodemailer 6.0.0/);
+    assert.match(String(await findError('nodemailer', 'mail')), /^mail does not work with nodemailer 6.0.0/);
     install('nodemailer', '10.0.0', "throw new Error('loaded');");
-    assert.equal(await findFault('nodemailer', 'mail'), undefined);
+    assert.equal(await findError('nodemailer', 'mail'), undefined);
   });
 
   it('that is too old is refused, and an upgrade is picked up without a restart', async () => {

@@ -31,7 +31,8 @@ describe('the per-feature parts of a tenant removal', () => {
 
   it('are required for any feature that creates names for a tenant or accepts its calls', () => {
     for (const name of Object.keys(withoutPart)) {
-      const folder = existsSync(`src/state/${name}`) ? `src/state/${name}` : `src/features/${name}`;
+      const folder =
+        ['state', 'features', 'host'].map((top) => `src/${top}/${name}`).find(existsSync) ?? assert.fail(name);
       const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => file.endsWith('.ts'));
       const forTenants = files.filter((file) =>
         /toClusterName|^ +tenants: /m.test(readFileSync(`${folder}/${file}`, 'utf8')),
