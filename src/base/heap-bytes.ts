@@ -8,7 +8,11 @@ import { isMap, isPlainObject, isSet } from './data.js';
 /** Cache of the sizes of large values. All rules of a tenant get the same value, and must not each traverse it. */
 const sizeCache = new WeakMap<object, number>();
 
-/** Depth at which the traversal stops. This ends a cycle, which only a program in this process can publish. */
+/**
+ * Depth at which the traversal stops, which bounds the recursion but not the work. `walk` does not detect cycles, so a
+ * value that refers to itself more than once takes exponential time. Only a program in this process can publish a
+ * cycle.
+ */
 const depthMax = 64;
 /** Heap bytes of a number with its slot in an array. */
 const numberBytes = 24;

@@ -111,7 +111,7 @@ export function createWork(
 }
 
 /**
- * Adds the methods that call a node. `ask` and `follow` take a `Wire`, the typed description of a method of a built-in
+ * Adds the methods that call a node. `call` and `follow` take a `Wire`, the typed description of a method of a built-in
  * service, and find a node that provides it. A guest calls methods by name, so this overload is the one place where the
  * command line trusts a node's response to have the method's types.
  */

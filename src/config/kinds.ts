@@ -35,6 +35,10 @@ interface TextTraits extends Limited<string> {
   readonly pattern?: RegExp;
 }
 
+/**
+ * A duration has two names, such as `drainMs` and `drain`. Unless `bare` is set, `drainMs: 5` means 5 ms, while `drain:
+ * 5` is refused because nothing states its unit. 0 and -1 never need a unit.
+ */
 interface DurationTraits extends Limited<number | Duration, number | Duration> {
   /**
    * The unit of a number that is given without one.
@@ -107,7 +111,7 @@ export function boolean<const T extends Traits<boolean> = Traits<never>>(
   return { form: { kind: 'boolean' }, traits: traits ?? {} };
 }
 
-/** One of a few words or numbers. Files and flags may write a word in any letter case. */
+/** One of a few words, numbers or booleans. Files and flags may write a word in any letter case. */
 export function choice<const Word extends string | number | boolean, const T extends Traits<Word> = Traits<never>>(
   words: readonly Word[],
   traits?: Only<T, Traits>,

@@ -14,8 +14,10 @@ import { bridgesRef, loadBridges, customConnectorsOf } from './load-bridges.js';
 /** Bridges to other brokers, databases and webhooks. Their queues are streams. */
 export const bridges = defineFeature({
   ...bridgesRef,
+  // The features in `needs` start before this one. Those in `uses` start on first use, or only their API is imported.
   needs: [streams],
   uses: [sinks, resources, devices, broker],
+  // Stop after the default shutdown stage, because its features may publish events until they have stopped.
   stops: 'storage',
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
@@ -30,10 +32,13 @@ function createApi(host: FeatureHost): Bridges {
   return {
     start: async (name, fields) => {
       const running = await load();
+      // `false` is `isApplied`: this bridge comes from code, not from a resource, which may only read certain secrets.
       const file = await running.read({ name, fields }, false);
+      // The bridge outlives any RPC call that starts it, so its timers and sockets must not inherit that call's scope.
       await beginOutsideCalls(() => running.run(file));
     },
     stop: async (name) => (await load()).remove(name, 'ended'),
+    // `isKept` is internal. It marks a rule's output that is retried with the same id until the queue has stored it.
     send: async (name, topic, value, { isKept, ...options } = {}) =>
       (await load()).send(name, { topic, value, options, isKept }),
     list: async (page) => (await load()).peers.list(page),
@@ -42,6 +47,8 @@ function createApi(host: FeatureHost): Bridges {
     resume: async (name) => void (await (await load()).peers.command(name, 'resume')),
     replay: async (name) => (await load()).peers.command(name, 'replay'),
     skip: async (name) => (await load()).peers.command(name, 'skip'),
+    // Registers a custom connector, the code that links a bridge to one kind of external system. The public API and its
+    // errors call a connector an "end".
     defineEnd: (type, connector) => {
       if (!/^[a-z][a-z\d-]*$/.test(type)) {
         throw optionError('the type of an end', 'give small letters, digits and "-"', type);

@@ -11,14 +11,17 @@ export async function stopBroker(
   mover: ClientMover,
 ): Promise<void> {
   const { clock } = context;
+  // Wait until the bus events that are now queued for the broker have been converted to MQTT messages, or refused.
   const writing = busRoutes.whenTaken();
   if (writing !== undefined) await writing;
+  // Hand the sessions over before their clients reconnect to other brokers.
   if (cluster.peers.others.size > 0) await cluster.leave();
   await moveClients(cluster, clients, context, mover);
   // Wait until the outbox has delivered the `close` commands of these clients to the nodes that record their
   // connections. Otherwise those nodes treat the clients as lost.
   const untilMs = clock.now() + lastCommandsMs;
   while (cluster.isReady && !cluster.outbox.isEmpty && clock.now() < untilMs) await sleep(clock, checkMs);
+  // A broker that was alone has not left yet. For any other this does nothing, because `leave` is idempotent.
   await cluster.leave();
   mover.stop();
   resends.stop();
@@ -63,13 +66,18 @@ async function moveClients(
   unfinished.clear();
 }
 
+/** Cap on `limits.moveClientsMs`, the time over which the disconnects are spread. */
 const stepsMsMax = 10_000;
+/** Pause between two steps of disconnects. */
 const stepMs = 100;
+/** Minimum number of clients per step, so that a broker with few clients stops quickly. */
 const stepClientsMin = 50;
+/** Maximum wait for the outbox to deliver the `close` commands of the disconnected clients. */
 const lastCommandsMs = 1000;
 /**
  * Maximum wait for the backlogs of clients. Its sum with `stepsMsMax` and `lastCommandsMs` stays below
  * `moduleStopMsMax`.
  */
 const backlogMs = 2000;
+/** Poll interval of the waits for the backlogs and for the outbox. */
 const checkMs = 10;

@@ -17,6 +17,10 @@ export interface RunOwner {
  * One execution of a method of a keyed object, and the `KeyedObject` that the method receives. It collects the changes,
  * which take effect only if the method succeeds or calls `save`. Besides the state, a method can change timers and
  * reminders. Both are scheduled calls of a method, but only reminders are stored with the state.
+ *
+ * A *read* (`isRead`) is a method that may not change its object. A run has a *context*, with a deadline and the signal
+ * of `abort`, only on a node with the option `context` or `middleware`. `role` is the object type's access to
+ * placement, the layer that assigns slots to nodes and stores their records.
  */
 export class MethodRun implements KeyedObject<unknown> {
   state: unknown;
@@ -44,17 +48,20 @@ export class MethodRun implements KeyedObject<unknown> {
     return this.#owner.key;
   }
 
+  /** The fencing token, for actions outside the cluster. Each later owner of a strict object has a higher one. */
   get token(): number {
     // A method that outlived its ownership must not get the token of a later one.
     this.#checkRunning();
     return this.#owner.type.role.tokenOf(this.#owner.slot);
   }
 
+  /** True if earlier state may be missing, because the owner and its replica were gone at the same time. */
   get isPartial(): boolean {
     return this.#owner.type.role.isPartial(this.#owner.slot);
   }
 
   async save(): Promise<void> {
+    // `alarms` wakes each object of the type when its next reminder is due. It is not this run's list of reminders.
     const { wire, role, reminders: alarms } = this.#checkWritable();
     // The running reminder stays in the record until its method has succeeded.
     const reminders = this.reminder === undefined ? this.reminders : withCall(this.reminders, this.reminder);
@@ -67,6 +74,7 @@ export class MethodRun implements KeyedObject<unknown> {
   /** Throws `disk-full` if the record would grow while the state store is full. */
   checkCapacity(record: Uint8Array): void {
     const { role } = this.#owner.type;
+    // `findRoomFault` returns the `disk-full` error while the state store of any replica of the slot is full.
     const error = role.findRoomFault?.(this.#owner.slot);
     if (error !== undefined && record.length > (role.read(this.key)?.length ?? 0)) throw error;
   }

@@ -1,5 +1,8 @@
 /**
- * What the handler of an operation gets for one HTTP request to the console: the caller, the node, and the means to
+ * An *operation* is one request that people and tools can make to a feature, such as showing a bridge. Its declaration
+ * (`operation.ts`) yields an HTTP endpoint of the console, a command, a permission check and an audit entry.
+ *
+ * This file has what its handler gets for one HTTP request to the console: the caller, the node, and the means to
  * call built-in services. An area is a part of the console, such as `devices`, for which an account has the `view` or
  * `manage` permission.
  */
@@ -46,7 +49,14 @@ export interface RequestNode {
   members(): readonly { readonly name: string; readonly status: string; readonly address: string }[];
 }
 
-/** An HTTP request whose sender has passed the permission check of the operation. */
+/**
+ * An HTTP request whose sender has passed the permission check of the operation.
+ *
+ * A `wire` is the typed descriptor of one method of a built-in RPC service. `holdItems` returns a tracker that counts
+ * the unread items of a streamed response against the caller's memory budget. The tracker must be closed, and is
+ * undefined if the node does not measure its heap. A *browser's call* arrives over the console's WebSocket instead of
+ * as an HTTP request of its own, and has no `usage`.
+ */
 export interface OperationRequest {
   readonly node: RequestNode;
   readonly clock: Clock;

@@ -5,7 +5,8 @@ import { HistoryCharts } from './history-charts.js';
 import { joinNames } from './history-series.js';
 
 /**
- * The charts on the page of a device. They read the URL parameters `from`, `to`, `every`, `aggregate` and `properties`.
+ * The charts on the page of a device. They read the URL parameters `from`, `range`, `to`, `every`, `aggregate` and
+ * `properties`.
  */
 export function DeviceHistory({ device, alarms }: { device: string; alarms: readonly Alarm[] }): VNode {
   const chartParameters = Object.fromEntries(

@@ -9,8 +9,11 @@ import type { Suspicion } from './suspicion.js';
 
 /**
  * Decides whether to accept another node's report that a suspect has failed. The local suspicion must be near its
- * minimum timeout. In a cluster of four or more, this node's own probe must also have failed, or two members must
- * agree.
+ * minimum timeout, or near `suspicionRefusedMs` if that is shorter and there are enough refusers. In a cluster of four
+ * or more, this node's own probe must also have failed, or two members must agree.
+ *
+ * *Refusers* are members that saw the suspect's machine refuse a connection, which suggests that its process is gone
+ * and not just slow. Two are enough, or one in a cluster of two.
  */
 export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, table }: SwimParts): boolean {
   const waitedMs = now - suspicion.startedAt;
@@ -23,7 +26,8 @@ export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, t
 
 /**
  * Decides whether an expired suspicion is extended because this node receives nothing at all, which points to its own
- * network. The extension is limited by `extendableMs`.
+ * network. The extension is limited by `extendableMs`. There is none if a member saw the suspect's machine refuse a
+ * connection (`refusers`), because that points to the suspect.
  */
 export function isExtended(
   now: MonotonicMs,
@@ -36,7 +40,7 @@ export function isExtended(
 }
 
 /**
- * Fraction of the minimum timeout after which another node's verdict is accepted. It is below 1 because suspicions
- * start at slightly different times on different nodes.
+ * Fraction of the minimum timeout, or of `suspicionRefusedMs`, after which another node's verdict is accepted. It is
+ * below 1 because suspicions start at slightly different times on different nodes.
  */
 const confirmedShare = 0.8;

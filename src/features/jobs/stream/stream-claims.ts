@@ -140,6 +140,8 @@ export class StreamClaims {
       this.#attempts.get(token)?.revoke();
       this.#attempts.delete(token);
     }
+    // `probation.job` is set while the node isolates a run that is suspected of killing its process. No other run may
+    // start then, so the claimed runs are put back.
     if (this.session.isValid) for (const head of claimed) this.#take(head, probation.job === undefined);
   }
 
@@ -161,6 +163,10 @@ export class StreamClaims {
     for (const fence of fences) this.#fences.set(fence, revision);
   }
 
+  /**
+   * Begins the attempt for a claimed run. If `isNeeded` is false, or the claim's fence is not available, the attempt
+   * puts the run back without calling the handler.
+   */
   #take(head: RunHead, isNeeded: boolean): void {
     const { paths, store, registry } = this.#job;
     const { version: token } = head;
@@ -169,8 +175,11 @@ export class StreamClaims {
     const revision = this.#fences.get(fence) ?? 0;
     // An abandoned poll may have reached the leader late, with fences that are in use by now.
     const hasFence = this.#fences.delete(fence);
+    // `isOver`: the attempt has ended. `isSeen`: its condition was read before that, so the handler may still use the
+    // fence, which must then be deleted and not reused.
     let [isSeen, isOver] = [false, false];
     const condition: Grant['condition'] = () => {
+      // A first read after the end does not count, because the fence may belong to another claim by then.
       isSeen ||= !isOver;
       // No fence has the number 0, so a condition that is first read after the attempt has ended always fails.
       return { path: isSeen ? path : paths.fence(this.#worker, 0), revision };
@@ -200,6 +209,7 @@ export class StreamClaims {
     throw new ClusterError('unavailable', 'the session with the registry has ended');
   }
 
+  /** Retries `work` until it succeeds, the session ends, or `isNeeded` reports that the work no longer matters. */
   async #persist(work: () => Promise<unknown>, isNeeded: () => boolean): Promise<void> {
     const { clock, logger, name: job } = this.#job;
     const onRetry = (error: unknown, tries: number): void => {

@@ -189,7 +189,12 @@ export class StoredQueue {
     return this.#isOwner && this.#role.placed.isServing(0) ? this.#open() : undefined;
   }
 
-  /** Resolves when the message is stored. Rejects with `overloaded` if the queue is full. */
+  /**
+   * Resolves when the message is stored or dropped. A finished message (one with an `outcome`) is silently dropped if
+   * the queue is at least half full and has no record for it to replace. A waiting message rejects with `overloaded` if
+   * the queue is full, unless it replaces a record and has no `content`.
+   * A duplicate, or a message older than the stored one, is ignored.
+   */
   async add(arrival: Arrival): Promise<void> {
     await this.#callOwner(['add', arrival], updateTimeoutMs);
   }
@@ -310,8 +315,8 @@ export class StoredQueue {
   }
 
   /**
-   * Adds a message, or returns false if the queue is full. A finished message may use only half of the capacity and is
-   * silently dropped beyond that, because waiting messages matter more.
+   * Adds a message, or returns false if the queue is full and the message may enlarge it. A finished message that needs
+   * a new record is dropped from half of the capacity on, because waiting messages matter more. That returns true.
    */
   #add(arrival: Arrival): boolean {
     const { message } = arrival;

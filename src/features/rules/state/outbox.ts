@@ -57,7 +57,7 @@ type StoredOutput = readonly [key: string, number: number, output: KeyOutput, al
  */
 const mutedReminder = { change: 'repeated', muted: { id: '', untilMs: 0 } };
 
-/** Poll interval with which an operator's rule checks whether its next output may start. */
+/** Poll interval with which a rule without a tenant checks whether its next output may start. */
 const pauseRetryMs = 2;
 /**
  * A tenant's rule starts this many asynchronous actions, and then yields until the next turn, write or completed
@@ -66,8 +66,8 @@ const pauseRetryMs = 2;
  */
 const startsPerTurnMax = 2;
 /**
- * Running outputs may use this many times the heap of queued ones. Their limit delays an output, while that of the
- * queue only keeps it encoded.
+ * Running outputs may use this many times `capacity.decodedBytes`, the heap limit of queued ones. They get more because
+ * exceeding their limit delays the next output, whereas a queued output beyond its limit merely waits encoded.
  */
 const runningHeapFactor = 4;
 /**
@@ -75,7 +75,10 @@ const runningHeapFactor = 4;
  * refuse events.
  */
 const slicedFillMax = 0.75;
-/** Fill ratio up to which outputs may be delayed. Timers stop at 0.5, so delayed outputs alone cannot stop them. */
+/**
+ * Fill ratio from which `delay` refuses outputs. `KeyTimers` stops firing the rule's timers at a fill ratio of 0.5.
+ * This limit is lower, so that delayed outputs alone do not stop the timers.
+ */
 const delayedFillMax = 0.4;
 /** For each byte that a rule holds, it leaves at least this many bytes of its tenant's capacity to the other rules. */
 const reserveFactorMin = 1 / 8;
@@ -98,12 +101,16 @@ const pendingBytesMax = 128 * 1024 * 1024;
  *    `capacity.decodedBytes` it waits encoded.
  * 3. Running (`#begin`): its actions run. With replication it then waits until their targets have stored what they
  *    sent.
- * 4. Ended (`#finish`): it waits until the earlier outputs of its key have ended too.
- * 5. Finished: it no longer counts against the capacity, and the second `sweep` from now deletes its record.
+ * 4. Ended (`#finish`): its own work is done, but it waits until the earlier outputs of its key have ended too.
+ * 5. Finished: it and all earlier outputs of its key have ended. It no longer counts against the capacity, and the
+ *    second `sweep` from now deletes its record.
  *
  * A notification that its repeat limit (`every`) holds back (`delay`) waits in `delayed`, and enters state 1 when it is
  * due. When a slot leaves this node (`released`), its outputs are dropped from memory, and their records stay for the
  * next owner.
+ *
+ * A stateless rule uses an outbox too, if it stores acknowledged events before it runs their actions (`StoredEvents`).
+ * Each such event is then an output.
  */
 export class Outbox {
   readonly delayed: DelayedOutputs;
@@ -148,15 +155,17 @@ export class Outbox {
     return this.#size;
   }
 
-  /** The used fraction of the capacity. */
+  /** The *fill ratio*: the used fraction of the capacity. It can exceed 1, as `isTenantFull` explains. */
   get fill(): number {
     return Math.max(this.#size / pendingMax, this.#bytes / pendingBytesMax);
   }
 
   /**
-   * True if the tenant's output quota has no room for this rule. A single rule can fill the fraction `fillMax` of it,
-   * or 8/9 for a new event. The more a rule holds, the earlier it is stopped, so a stuck rule leaves capacity to the
-   * others: these are the dynamic thresholds of Choudhury and Hahne (1998).
+   * True if the tenant's output quota has no room for this rule. `fillMax` is the fill ratio that the caller allows:
+   * - Up to 1, a single rule can fill that fraction of the quota, but at most 8/9. The more a rule holds, the earlier
+   *   it is stopped, so a stuck rule leaves capacity to the others: these are the dynamic thresholds of Choudhury and
+   *   Hahne (1998).
+   * - Above 1 (at most 2, see `findFillMax`), the tenant's rules together may exceed the quota by that factor.
    */
   isTenantFull(fillMax: number): boolean {
     const outputs = this.#deps.quota?.outputs;
@@ -173,6 +182,7 @@ export class Outbox {
     const value = writeList(this.#deps.codec, stored);
     slot.changes.push({ key: outputMark + output.id, value });
     this.#addUnconfirmed(slot, stored, value);
+    // Delete the key's delayed notifications that this output makes untrue, such as a raise once the alarm has cleared.
     this.delayed.contradict(key, output.output);
   }
 
@@ -206,8 +216,8 @@ export class Outbox {
   }
 
   /**
-   * Lets further outputs start without waiting for the running ones, which may be stuck. Used for a new version of a
-   * stateless rule.
+   * Lets further outputs start without waiting for the running ones, which may be stuck: those no longer count against
+   * `concurrencyMax`. Called on the outbox of a stateless rule's stored events when the rule gets a new version.
    */
   overtakeBegun(): void {
     // A concurrency of 1 guarantees order, so nothing may overtake.
@@ -305,10 +315,14 @@ export class Outbox {
     if (quota === undefined) return false;
     if (quota.budget.isLowFor('work')) return true;
     const { count } = this.#running;
+    // `hasBusySteps`: the running actions of the tenant use so much of their memory quota that this rule, if it already
+    // runs one, must not start another.
     return quota.hasBusySteps(count) || (count > 0 && hasWaitingRequest?.() === true);
   }
 
   #runNext(): void {
+    // The node's rules share a budget of bytes to decode per turn of the event loop. `readDue` calls `#runSome` now
+    // with its allowance, which may be 0, and again in a later turn if it used that up.
     if (this.#queue.size > 0) this.#turn.readDue(this.#runSome);
   }
 

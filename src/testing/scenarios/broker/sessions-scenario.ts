@@ -88,6 +88,8 @@ class SessionsRun {
     this.#brokers = new SimBrokers(seed, names, { slots: 4 }, this.#isReplicated ? withReplication(names) : plain);
     this.#cluster = this.#brokers.cluster;
     this.#random = this.#cluster.simulator.random.fork('sessions');
+    // Further clients with their own checks: a will precedes the messages of its client's next connection, and a new
+    // subscriber misses no change of a retained message.
     this.#order = new OrderClients(this.#cluster, seed);
     // The seed in the client ids makes them fall into different slots in each run.
     const create = (name: string, options: Partial<SimClientOptions> = {}): SimMqttClient =>
@@ -207,11 +209,13 @@ class SessionsRun {
     for (const name of names) this.#kill(name);
     const first = this.#random.below(names.length);
     for (const name of [...names.slice(first), ...names.slice(0, first)]) {
+      // `open` waits only until the node's ports are open, while `start` also waits until the brokers are stable.
       await (this.#isReplicated ? this.#brokers.open([name]) : this.#brokers.start([name]));
       const pauseMs = 100 + this.#random.below(15_000);
       this.#planLoad(15, pauseMs);
       await cluster.pass(pauseMs);
     }
+    // The brokers assume that the records of a returned node are merged after `mergedMs`, and then work normally.
     await cluster.pass(mergedMs);
   }
 
@@ -257,6 +261,7 @@ class SessionsRun {
     if (by?.state === 'connected' && random.below(10) < 7) {
       const topic = findRandom(random, topics) ?? '';
       const qos = random.below(2) === 0 ? 1 : 2;
+      // The ordering key: messages with the same publisher, topic and QoS must arrive in order.
       const line = `${by.clientId} ${topic} QoS ${qos}`;
       const payload = `message ${this.#published.length} (${line})`;
       this.#published.push({ payload, qos, line, topic, by });
