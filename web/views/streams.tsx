@@ -10,7 +10,14 @@ import { Badge, Bar, Card, Code, Link, Losses, NextStep, Show, Value } from '../
 import { Action, Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
-/** Streams, the lag of their consumers, and their records. */
+/**
+ * The Streams page of the console: the streams, the lag of their consumers, and the records of the stream that the URL
+ * names. A stream records events on disk as numbered records, and a consumer is a reader whose position is stored. A
+ * large stream can be split into partitions, each of which is listed like a stream.
+ *
+ * In a `StreamInfo`, `home` is the leader node and `copy` the replica. `first` is the sequence number of the oldest
+ * record, and `next` is the one that the next record gets.
+ */
 export function Streams({ session }: ViewProps): VNode {
   const name = parameter('name');
   const loaded = useApi(address('streams'), 2000);

@@ -6,7 +6,9 @@ import { bytesToText, rateToText } from '../data/format.js';
 import { Badge, Card, Losses, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
 
-/** One direction of a link: the events that the node `from` sends to the node `node`. */
+/**
+ * One direction of the connection (link) between two nodes: the events that the node `from` sends to the node `node`.
+ */
 interface Lane extends LaneSummary {
   readonly from: string;
   readonly state: keyof typeof tones;
@@ -20,7 +22,10 @@ const tones = { down: 'bad', slow: 'warn', suspect: 'warn', up: 'info' };
 /** Largest number of nodes for which the map is drawn. */
 const drawnNodesMax = 16;
 
-/** The Topology page: the links between the nodes, as a map and as a table. */
+/**
+ * The Topology page of the console, which shows where events between nodes are delayed or lost. Each pair of nodes has
+ * one connection, called a link. The map has an arrow and the table a row for each direction of it, called a lane.
+ */
 export function Topology({ cluster }: ViewProps): VNode {
   return (
     <Show of={cluster}>
@@ -85,6 +90,10 @@ function readLanes({ nodes, rate }: Cluster): readonly Lane[] {
     );
 }
 
+/**
+ * A lane is `down` without a connection, `suspect` if the receiving node is suspected of having failed, and `slow` if
+ * the sender buffers too many unacknowledged events for it.
+ */
 function stateOf({ linked, suspect, heldBytes }: LaneSummary): Lane['state'] {
   if (!linked) return 'down';
   if (suspect) return 'suspect';

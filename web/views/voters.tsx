@@ -7,7 +7,14 @@ import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
 import { Action } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
-/** Lists the voters of the embedded registry, including those that are down. Renders nothing for other registries. */
+/**
+ * The card of the Registry page that lists, adds and removes voters. The registry is the small store on which all nodes
+ * agree. When it is embedded, the voters are the nodes that replicate it by Raft, and each change needs a majority of
+ * them.
+ *
+ * Voters that are down are listed too. Renders nothing if the registry has no voters, because it is not the embedded
+ * one.
+ */
 export function Voters({ session, cluster }: ViewProps): VNode | null {
   const loaded = useApi(addressOf('registry/voters'));
   if (loaded.data?.length === 0) return null;

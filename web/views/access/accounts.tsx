@@ -9,7 +9,11 @@ import { listToText, permissionsToText } from './permissions-text.js';
 const noLoginWarning =
   'This console asks for no login. With the first account it does, so let that account manage all areas.';
 
-/** The Accounts page: the accounts and roles that are stored as resources. */
+/**
+ * The Accounts page of the console. An account is a login with permissions, and a role is a set of permissions that
+ * accounts share. The page lists and edits those that are stored as resources, which are YAML documents in the
+ * cluster's registry.
+ */
 export function Accounts({ session }: ViewProps): VNode {
   const mayChange = session.manage.includes('resources');
   const warning = <Notice tone="info" text={mayChange && !session.needsLogin ? noLoginWarning : ''} />;

@@ -24,10 +24,15 @@ interface KindTableProps {
   readonly mayChange: boolean;
   /** Returns the confirmation message for deleting the resource. */
   readonly question: (row: KindRow) => string;
+  /** Returns further buttons for a row, which are shown before Edit and Delete. */
   readonly actions?: (row: KindRow) => ComponentChildren;
 }
 
-/** Lists the resources of one kind, with buttons to add, edit and delete them. */
+/**
+ * Lists the resources of one kind, with buttons to add, edit and delete them. A resource is a YAML document that the
+ * cluster stores under the id `kind/name`, such as `account/ann`. The console uses this table for accounts, roles and
+ * tenants.
+ */
 export function KindTable({ kind, title, note, empty, columns, mayChange, question, actions }: KindTableProps): VNode {
   const by = `after-${kind}`;
   const loaded = useApi(address('resources', { filter: kind, after: parameter(by), limit: 50 }), 5000);

@@ -15,7 +15,11 @@ function quotasToText(quotas: unknown): string {
   return entries.map(([name, limit]) => `${name}: ${valueToText(limit)}`).join(' · ');
 }
 
-/** The tenants with their states, limits and usage. */
+/**
+ * The Tenants page of the console: the tenants with their states, limits and usage. A tenant is a customer who shares
+ * the cluster and sees nothing of the others. The page is only for operators, who run the cluster and whose session has
+ * no tenant.
+ */
 export function Tenants({ session }: ViewProps): VNode {
   if (session.tenant !== undefined) return <NextStep text="Only the operator of the cluster manages tenants." />;
   if (isResourcePage()) return <ResourcePage session={session} back="All tenants" />;

@@ -14,7 +14,10 @@ import { Table } from '../../ui/table.js';
 /** Maximum number of rows in the usage table. The CSV export has all rows. */
 const shownRowsMax = 200;
 
-/** Shows the quotas and daily usage of the user's tenant. An operator picks a tenant, or sees the usage of all. */
+/**
+ * Shows the quotas and daily usage of a tenant, which is a customer who shares the cluster. A tenant's user sees that
+ * tenant. An operator of the cluster chooses one with the URL parameter `of`, or sees the usage of all.
+ */
 export function Usage({ session }: Pick<ViewProps, 'session'>): VNode {
   const name = session.tenant ?? parameter('of');
   return (
@@ -58,6 +61,10 @@ function amountToText({ unit }: QuotaUse, amount: number): string {
   return unit === 'bytes' ? bytesToText(amount) : numberToText(amount);
 }
 
+/**
+ * The usage for each day. An empty `name` selects all tenants. The counts lack the nodes in `missing`, which did not
+ * respond, and those in `lost`, which are gone for good.
+ */
 function DailyUsage({ name, isOperator }: { name: string; isOperator: boolean }): VNode {
   const loaded = useApi(address('tenants/usage', { name, from: parameter('from'), to: parameter('to') }), 60_000);
   const { data } = loaded;

@@ -14,7 +14,14 @@ import { MuteAlarm } from './mutes.js';
 
 const fields = [{ name: 'note', label: 'Note' }];
 
-/** One page of active alarms, the most urgent first. */
+/**
+ * The table of active alarms, the most urgent first, with buttons to acknowledge, mute and clear them. A rule raises at
+ * most one alarm for each key, which is the string by which it separates its state and usually names a device.
+ * Acknowledging an alarm sets `seen`, and the alarm stays active until it clears.
+ *
+ * `partial` means that the response may lack alarms. `hasDevices` is false on the page of a single device, where the
+ * table has neither a device column nor checkboxes.
+ */
 export function ActiveAlarms({
   page: { alarms, partial },
   session,
@@ -113,7 +120,10 @@ function AcknowledgeMany({ alarms, onDone }: { alarms: readonly Alarm[]; onDone:
   );
 }
 
-/** Shows the delivery state of an alarm's latest notification, for each receiver and step. */
+/**
+ * Shows the delivery state of an alarm's latest notification, for each receiver (a configured mailbox, webhook or chat)
+ * and each `notify` step of the rule.
+ */
 function Deliveries({ alarm: { deliveries = [] } }: { alarm: Alarm }): VNode {
   return (
     <>

@@ -1,3 +1,8 @@
+/**
+ * Reconstructs past alarms for the console's Past alarms table. The timeline, which is the stored log of device events
+ * and alarms, has one entry for each change of an alarm, such as `raised`, `seen` (acknowledged) or `cleared`. This
+ * file merges the entries of each alarm into one *episode*, which is one row of the table.
+ */
 import { readField } from '../../../src/base/errors.js';
 import type { HistoryEntry } from '../../../src/features/history/api.js';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
@@ -6,6 +11,7 @@ import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 export interface Episode {
   readonly id: string;
   readonly rule: string;
+  /** The string by which the rule separates its alarms. It usually names a device. */
   readonly key: string;
   readonly device: string | undefined;
   /** Highest severity that the alarm reached. */

@@ -1,3 +1,8 @@
+/**
+ * Hooks and helpers for the console pages that show alarms. They load the active alarms, and what is needed to display
+ * them: the labels of each alarm's device, such as `site=north`, and its product model, which has the titles and units
+ * of its properties.
+ */
 import { useRef } from 'preact/hooks';
 import { alarmToDevice } from '../../../src/cluster/access/alarm-device.js';
 import type { SessionInfo } from '../../../src/console/access/session-handlers.js';

@@ -1,3 +1,7 @@
+/**
+ * The cells that the console's alarm tables share: the rule that raised an alarm, what the alarm is about, and why it
+ * was raised.
+ */
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
@@ -31,7 +35,8 @@ export function RuleLink({ rule, session }: { rule: string; session: SessionInfo
 }
 
 /**
- * Shows the subject of an alarm: its device with the labels, and its key if that differs from the device's name or id.
+ * Shows what an alarm is about: its device, with the device's labels. `name` is the alarm's key, the string by which
+ * its rule separates alarms. The key is shown if there is no device, or if it differs from the device's name and id.
  */
 export function Subject({
   device,

@@ -22,7 +22,11 @@ const fields: readonly FieldProps[] = [
 ];
 const seenField: FieldProps = { name: 'acknowledged', label: 'Acknowledged', hint: 'All', choices: ['', 'no', 'yes'] };
 
-/** Active and past alarms, the mutes and the receivers. */
+/**
+ * The Alarms page of the console. The URL parameter `show` selects one of four lists: the active alarms (the empty
+ * value), the past alarms, the mutes or the receivers. A mute is a period in which certain alarms run no actions, and a
+ * receiver sends alarms to a mailbox, a webhook or a chat.
+ */
 export function Alarms({ session }: ViewProps): VNode {
   const lists = [
     ['', 'Active'] as const,

@@ -23,7 +23,11 @@ interface PastProps {
   readonly session: SessionInfo;
 }
 
-/** Lists the alarms of a time range, read from the timeline. The session also needs permission to view devices. */
+/**
+ * Lists the alarms of a time range on the Alarms page. They are read from the timeline, which is the part of the stored
+ * device history that has an entry for each change of an alarm. The entries of one alarm are merged into one row, an
+ * `Episode`. The session also needs permission to view devices.
+ */
 export function PastAlarms(props: PastProps): VNode {
   const { device = '' } = props.filter;
   return (

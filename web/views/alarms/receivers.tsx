@@ -8,7 +8,10 @@ import { Badge, Card, Link, Losses, NextStep, Notice, Show } from '../../ui/basi
 import { Action } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 
-/** The receivers with the state of their queues. */
+/**
+ * The Receivers list of the Alarms page. A receiver sends alarms to a mailbox, a webhook or a chat, and queues its
+ * messages until they are delivered. The list shows the state of each queue, and can send a test message.
+ */
 export function Receivers({ session }: { session: SessionInfo }): VNode {
   const [notice, setNotice] = useState('');
   const test = async (name: string): Promise<void> => {

@@ -9,7 +9,12 @@ import { Badge, Card, Code, Figures, Losses, NextStep, Show } from '../../ui/bas
 import { Action } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';
 
-/** Bridges with their queues and servers. */
+/**
+ * The Bridges page of the console, with one card for each bridge. A bridge carries events to another system, such as a
+ * broker or a database, and back. It consists of one or more *parts*, each of which is a queue with its connection.
+ * Messages that a part has given up on are its dead letters. The queue and the dead letters are both streams, so the
+ * card links to the Streams page.
+ */
 export function Bridges({ session }: ViewProps): VNode {
   const isRunning = session.modules.includes('bridges') && session.tenant === undefined;
   const loaded = useApi(isRunning ? address('bridges', { after: parameter('after'), limit: 20 }) : undefined);

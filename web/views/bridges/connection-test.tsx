@@ -13,8 +13,9 @@ function resultToText({ server, node, isReached, note, tookMs }: Result): string
 }
 
 /**
- * A button that makes a node test the connections of the bridge document `text`. The results are hidden once the
- * document changes.
+ * The button in the resource editor with which a user tests a bridge before applying it. A bridge carries events to an
+ * external system, and `text` is its YAML document. A node connects to each server that the document names. The results
+ * are hidden once the document changes.
  */
 export function ConnectionTest({ text }: { text: string }): VNode {
   const [tested, setTested] = useState<{ readonly text: string; readonly results?: readonly Result[] }>();

@@ -1,3 +1,8 @@
+/**
+ * The dialogs with which the console changes many devices at once, for an action on the selected devices and for an
+ * import. The browser sends separate requests for each device, so the work can partly fail, and it ends if the page is
+ * closed.
+ */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { refresh } from '../../data/api.js';

@@ -8,8 +8,8 @@ export function isKnownDevice({ registered, state, node, kept }: DeviceInfo): bo
 }
 
 /**
- * Updates the entry of a device. Rejects if the device has been deleted in the meantime, because `put` would recreate
- * it.
+ * Updates the entry of a device, which is its stored record of labels, settings and secrets. Rejects if the device has
+ * been deleted in the meantime, because `devices/put` would recreate it.
  */
 export async function changeDevice(device: string, entry: DeviceEntry): Promise<void> {
   if (!isKnownDevice(await get(address('devices/get', { device })))) {

@@ -1,3 +1,8 @@
+/**
+ * Form fields with which a console user sends a command to a device or sets one of its properties, and the functions
+ * that read the submitted values. The fields are generated from the product's model, which declares the commands and
+ * properties of a kind of device. If the model declares none, the user types a name and a JSON value.
+ */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { CommandModel, ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
@@ -9,6 +14,9 @@ import { findOwn, readModelField, titleOf } from './model-values.js';
 import { SelectField, Labelled } from './parts.js';
 
 const anyValueModel: ValueModel = { type: 'any' };
+/**
+ * How long to queue a command for an offline device, as `[milliseconds, label]`. The empty value means not to queue it.
+ */
 const keepChoices = [
   ['', 'Fail'],
   ['3600000', 'Keep the command for 1 hour'],

@@ -4,12 +4,16 @@ import type { ListenerLogin } from '../../../src/features/devices/api/device-lis
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 import type { FleetListeners } from '../../../src/features/devices/fleet-operations.js';
 
-/** A listener with its node. */
+/** An address at which a node accepts MQTT devices, with the name of that node. */
 export type Listener = FleetListeners['listeners'][number];
 
 /** The device for which a command line is built. */
 export interface Sender {
   readonly device: string;
+  /**
+   * The prefix before `product/id` in the device's user name. It identifies the device's tenant, and is empty without a
+   * tenant.
+   */
   readonly userPrefix: string;
   readonly hasPassword: boolean;
   readonly hasToken: boolean;
@@ -43,8 +47,9 @@ export function hostOf(
 }
 
 /**
- * Chooses the login method of a device at a listener. A client without a login belongs to no tenant, so `none` is never
- * chosen for a tenant's device.
+ * Chooses how a device logs in at a listener: `none` (no user name), `device` (its name and password), `token` (its
+ * access token as the user name) or `other` (such as an account or a certificate). A client without a login belongs to
+ * no tenant, so `none` is never chosen for a tenant's device.
  */
 export function findLogin(
   { logins }: Listener,

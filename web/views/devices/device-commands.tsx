@@ -36,7 +36,10 @@ function QueuedCommand({
   );
 }
 
-/** Lists the commands of the device's model, each with a form, and the commands that are queued for the device. */
+/**
+ * The Commands card on a device's page. It lists the commands that the product's model declares, each with a form to
+ * send it, and the commands that are queued until the device connects (`kept`).
+ */
 export function Commands({ info: { device, kept = [] }, product, mayChange }: DeviceProps): VNode | null {
   const [resultMessage, setResultMessage] = useState('');
   const commands = product?.commands;

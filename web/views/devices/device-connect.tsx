@@ -19,7 +19,10 @@ interface ConnectProps {
   readonly session: SessionInfo;
 }
 
-/** Shows the shell command that sends a sample report as this device. */
+/**
+ * The Connect card on a device's page, which helps a user to get a new device online. It shows a shell command that
+ * sends a sample report as this device to a listener, which is an address at which a node accepts MQTT devices.
+ */
 export function Connect(props: ConnectProps): VNode {
   return (
     <Card title="Connect" note="Run this line in a terminal. It sends one sample report as this device.">
@@ -94,6 +97,7 @@ function explainNoListener({ listeners, missing, userPrefix }: FleetListeners): 
   return `The MQTT listeners speak only ${protocols}, which has its own topics.`;
 }
 
+/** Returns hints on what the user must fill in or set up before the command works. */
 function explain(listener: Listener, sender: Sender): string {
   const login = findLogin(listener, sender);
   const hints = [
