@@ -24,7 +24,14 @@ interface LatestValues {
   readonly timesMs: Readonly<Record<string, number>>;
 }
 
-/** Lists the properties of a device in the order of its model, with the reported and desired values side by side. */
+/**
+ * The Properties card on a device's page. It lists the properties in the order of the product's model, with the
+ * reported and desired values side by side.
+ *
+ * A desired value (`wanted`) is one that the cluster writes to the device until the device reports it. It can be set
+ * for the device itself, or be inherited from its product or one of its labels. `wanted` has all of these merged, and
+ * `own` only those of the device itself, which are the only ones that can be removed here.
+ */
 export function Values({
   info: { device, wanted },
   product,
@@ -116,6 +123,10 @@ function toValue(value: unknown, model: ValueModel | undefined): VNode | undefin
   );
 }
 
+/**
+ * The buttons of one property. `isWanted` means that the device has a desired value of its own for it. Sending `null`
+ * removes that value.
+ */
 function RowTools({
   device,
   name,
@@ -167,6 +178,10 @@ const deliveryChoices = [
   ['write', 'Send it once, now'],
 ] as const;
 
+/**
+ * Dialog that stores values as desired values, or writes them to the device once. `read` converts the submitted form to
+ * those values, by property name.
+ */
 function SetDialog({
   label,
   device,

@@ -30,7 +30,11 @@ const DeviceHistory = lazy(async () => (await import('../history/device-history.
 const DeviceNow = lazy(async () => (await import('./device-now.js')).DeviceNow);
 const DeviceRecords = lazy(async () => (await import('../history/device-records.js')).DeviceRecords);
 
-/** The page of one device. */
+/**
+ * The console page of one device, whose name `device` is `product/id`. It assembles the cards with the device's charts,
+ * alarms, values, commands and log. `product` is the model that declares the properties and commands of this kind of
+ * device, and is undefined if there is none.
+ */
 export function Device({
   device,
   product,
@@ -121,6 +125,10 @@ function Head({ info, product, mayChange, alarmCount }: DeviceProps & { alarmCou
   );
 }
 
+/**
+ * The Details card. `via` and `parent` name another device that carries this one's messages, and `edge` is the remote
+ * node or cluster through which it is connected.
+ */
 function DeviceDetails({ info, product }: { info: DeviceInfo; product: ProductModel | undefined }): VNode {
   const { device, sinceMs, reason, node, edge, via, parent = via, labels, settings, secretNames } = info;
   const name = nameToRef(device).product;

@@ -103,6 +103,10 @@ function List(props: ListProps): VNode {
   );
 }
 
+/**
+ * The buttons above the list. `scope` lists the devices to which the user's account is limited, which decides whether
+ * it may add any.
+ */
 function Tools({ session, products, filter, page: { devices, scope } }: ListProps & { page: DeviceTablePage }): VNode {
   const properties = findProperties(devices, products);
   const adding = { products: products.map(({ name }) => name), product: filter.product, scope };
@@ -135,7 +139,10 @@ function endAdding(): void {
   if (parameter('new') !== '') location.replace(linkWith({ new: '' }));
 }
 
-/** The device table and its selection. The selection survives paging, and is reset when the filter changes. */
+/**
+ * The device table and its selection. The selection survives paging, and is reset when the filter changes. `isUnused`
+ * means that even the unfiltered list is empty, so a hint on how to begin replaces the table.
+ */
 function Rows({
   session,
   products,

@@ -1,3 +1,8 @@
+/**
+ * Helpers for the console dialogs that edit a device's entry, which is its stored record of labels, settings and
+ * secrets. They convert between stored values and the strings in the inputs, and find what the user has changed.
+ */
+
 /** A label or a setting as the user types it. */
 export type Pair = readonly [name: string, text: string];
 
@@ -25,8 +30,9 @@ export function readSetting(text: string): unknown {
 }
 
 /**
- * Returns the pairs that changed, in the format of `put`, where an empty value removes a name. Sending only the changes
- * preserves concurrent edits by others. Throws if a name is missing or repeated, or if a value is empty.
+ * Returns the pairs that changed, in the format of `devices/put`, where an empty value removes a name. Sending only the
+ * changes preserves concurrent edits by others. Throws if a name is missing or repeated, or if a value is empty. `what`
+ * is the noun for those errors, `label` or `setting`.
  */
 export function findChanges(what: string, before: readonly Pair[], typed: readonly Pair[]): readonly Pair[] {
   const [old, now] = [new Map(before), new Map<string, string>()];

@@ -1,3 +1,9 @@
+/**
+ * The console dialogs that create and edit a device's entry, which is the record that the cluster stores about it. An
+ * entry has labels (strings such as `site=north` by which devices are selected), settings (values whose types the
+ * product's model may declare), secrets with which the device logs in, and optionally a parent device that carries its
+ * messages.
+ */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.js';
@@ -88,6 +94,7 @@ function NameField({ initial }: { initial: string }): VNode {
   );
 }
 
+/** Appends the display name to the labels, because it is stored as the label named `label`. */
 function withName(labels: readonly Pair[], label: string, displayName: string): readonly Pair[] {
   return displayName.trim() === '' ? labels : [...labels, [label, displayName.trim()]];
 }
@@ -171,6 +178,7 @@ function TypedSettings({ of }: { of: ReturnType<typeof listTypedSettings> }): VN
   );
 }
 
+/** How long the old secret stays valid, as `[milliseconds, label]`. The empty value revokes it immediately. */
 const overlaps = [
   ['', 'Ends immediately, and the device is disconnected'],
   ['3600000', 'Counts for 1 more hour'],

@@ -9,7 +9,10 @@ import { type FormValues, onSubmit, useWork } from '../../ui/forms.js';
 import { useStop } from './bulk-work.js';
 import { SelectField, countToText, Modal } from './parts.js';
 
-/** The filter of the device list, as read from the URL. */
+/**
+ * The filter of the device list, as read from the URL. An empty field matches all devices. `wanted` selects by whether
+ * a device has reported its desired values, such as `pending`.
+ */
 export type ListFilter = Readonly<Record<'search' | 'product' | 'label' | 'state' | 'wanted', string>>;
 
 const formats = [
@@ -17,7 +20,10 @@ const formats = [
   ['jsonl', 'JSON lines'],
 ] as const;
 
-/** Dialog that saves the devices matching `filter`, or just those in `only`, in the format of `device export`. */
+/**
+ * Dialog that downloads the labels and settings of the devices that match `filter`, or of just those in `only`. The
+ * file has the same format as that of `scalebus device export`, and can be imported again.
+ */
 export function ExportDialog({
   filter,
   only,

@@ -20,13 +20,16 @@ interface DryRunRow extends Partial<ImportRow> {
   readonly note: string;
 }
 
+/** The parsed file, with the result of each row that was dry-run or could not be parsed (`trials`). */
 interface Preview extends ImportPlan {
   readonly trials: readonly DryRunRow[];
 }
 
 export interface ImportProps {
   readonly products: readonly string[];
+  /** The initial choice of the product for rows that name none. Empty for no default. */
   readonly product: string;
+  /** The devices to which the user's account is limited. */
   readonly scope: DeviceScope;
   readonly onClose: () => void;
 }
@@ -42,7 +45,11 @@ const badges = {
   unchanged: ['', 'same'],
 };
 
-/** Dialog that reads a file of devices, previews the changes, and imports it. */
+/**
+ * Dialog that adds or updates many devices from a CSV or JSON lines file. The browser parses the file, and has a node
+ * dry-run the first rows to preview what would change. After confirmation it sends one request for each row, and skips
+ * those that the preview refused.
+ */
 export function ImportDialog({ products, product: first, scope, onClose }: ImportProps): VNode {
   const [file, setFile] = useState<File>();
   const [product, setProduct] = useState(first);

@@ -1,3 +1,7 @@
+/**
+ * Parses a CSV or JSON lines file of devices in the browser, for the console's Import dialog. Each valid row yields a
+ * device name and the entry to store for it: its labels, settings and secrets. Nothing is sent to the cluster here.
+ */
 import { errorText, withoutCode } from '../../../src/base/errors.js';
 import type { DeviceEntry } from '../../../src/features/devices/api.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';

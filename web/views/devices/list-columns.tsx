@@ -1,3 +1,8 @@
+/**
+ * The columns of the device table, which the Devices page and the pages of a product and of a site share. If all rows
+ * belong to one product, the latest values get one column for each property, and the user can choose which. Otherwise a
+ * single column summarizes the first few values of each device.
+ */
 import type { VNode } from 'preact';
 import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
@@ -49,6 +54,10 @@ export function findProperties(
   return { product, all, shown: chosen.length > 0 ? chosen : all.slice(0, defaultColumnCount) };
 }
 
+/**
+ * Returns the columns for these rows, each as `[title, cell renderer, optional style]`. A column that no row needs is
+ * `false`.
+ */
 export function listColumns(
   rows: readonly DeviceTableRow[],
   products: readonly ProductModel[],

@@ -14,7 +14,11 @@ interface ModelFieldProps {
   readonly initial?: unknown;
 }
 
-/** Renders the input for a value of the given model. An object with declared fields gets one input for each field. */
+/**
+ * Renders the form input for one value of a device, such as a property, a setting or the input of a command. `model` is
+ * the declaration of that value in the device's product: its type, limits and unit. An object with declared fields gets
+ * one input for each field. `readModelField` reads the value back from the submitted form.
+ */
 export function ModelField(props: ModelFieldProps): VNode {
   const { fieldKey, name, model, isRequired, initial } = props;
   if (model.type !== 'object' || model.fields === undefined) {
@@ -47,6 +51,10 @@ export function ModelField(props: ModelFieldProps): VNode {
   );
 }
 
+/**
+ * Returns the input element that suits the model's type. `own` has its HTML attributes. The value of a select option is
+ * the index of the choice, so that its type is preserved.
+ */
 function toInput(
   own: { readonly name: string; readonly required: boolean },
   { model, initial }: ModelFieldProps,

@@ -1,3 +1,8 @@
+/**
+ * Formats and parses device values for the console, according to their models. A `ProductModel` declares the
+ * properties, commands, events and settings of a kind of device, and a `ValueModel` gives the type, limits, title and
+ * unit of one value. The file also generates sample values, for input hints and test reports.
+ */
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import { unitToText } from '../../../src/features/devices/api/unit-text.js';
 import { readingToText, timeToText } from '../../data/format.js';
@@ -80,7 +85,10 @@ export function toFieldKey(parent: string, name: string): string {
   return `${parent}/${encodeURIComponent(name)}`;
 }
 
-/** Reads the value from the inputs of `ModelField`, or `undefined` if they are empty. Throws on invalid JSON. */
+/**
+ * Reads a value from the submitted inputs of `ModelField`, or returns `undefined` if they are empty. `key` is the name
+ * of the input in the form, and `name` is used in the error for invalid JSON. A select submits the index of its choice.
+ */
 export function readModelField(
   formValues: Readonly<Record<string, string>>,
   key: string,

@@ -1,3 +1,7 @@
+/**
+ * Small components that the console's device and product pages share: dialogs, labelled form fields, badges and lists.
+ * The prop `of` is always the data to show.
+ */
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { DeviceInfo } from '../../../src/features/devices/api.js';

@@ -19,7 +19,10 @@ import { DetailList, DialogButton, StateFigures, Titled } from './parts.js';
 const shownDevices = 5;
 const ifUnknown = { accept: 'is accepted', register: 'is added', refuse: 'is refused' };
 
-/** The page of one product: its model and its first few devices. */
+/**
+ * The console page of one product, which is a kind of device such as `boiler`. It shows the first few devices, and the
+ * product's model: the declared properties, commands, events and settings.
+ */
 export function Product({
   product,
   products,
@@ -169,6 +172,10 @@ function Head({ product, session }: { product: ProductModel; session: SessionInf
   );
 }
 
+/**
+ * Lists the model's properties, and edits the desired values of the whole product, which the cluster writes to each
+ * device until it reports them. `target` is `product/*`. Sending `null` removes a desired value.
+ */
 function Properties({
   product,
   target,

@@ -11,7 +11,10 @@ import { Product } from './product.js';
 
 const rowsMax = 20;
 
-/** The Products page: the list of products, or the product that the URL names. */
+/**
+ * The Products page of the console: the list of products, or the product that the URL names. A product is a kind of
+ * device, such as `boiler`, with a model that declares its properties, commands and events.
+ */
 export function Products({ session }: ViewProps): VNode {
   const name = parameter('product');
   const mayAdd = session.manage.includes('resources') && session.modules.includes('resources');

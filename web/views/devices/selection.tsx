@@ -127,6 +127,10 @@ function SelectAll({ filter, select }: Pick<SelectionProps, 'filter' | 'select'>
   );
 }
 
+/**
+ * Returns the actions for the selected devices. `product` is undefined unless they all belong to one product that has a
+ * model. Without it, the user types the name of a command or property.
+ */
 function listActions(product: ProductModel | undefined): readonly BulkAction[] {
   const command: BulkAction = {
     label: 'Send a command',
@@ -156,6 +160,7 @@ function listActions(product: ProductModel | undefined): readonly BulkAction[] {
   ];
 }
 
+/** The actions that change or delete the stored record (entry) of each device, and so need no product model. */
 const entryActions: readonly BulkAction[] = [
   {
     label: 'Set a label',

@@ -1,3 +1,8 @@
+/**
+ * Prepares what the console's history charts show besides the stored device readings: the gaps in which readings may be
+ * missing, and a mark for each alarm, with the time when it was raised and the limit that was crossed. It also moves
+ * the properties with alarms to the front.
+ */
 import type { HistoryAggregate } from '../../../src/features/history/api.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import type { AlarmMark, Span } from '../../ui/chart-lines.js';
@@ -13,8 +18,9 @@ interface Gap extends Span {
 const accumulated: ReadonlySet<HistoryAggregate> = new Set(['sum', 'count', 'increase', 'integral', 'hoursInState']);
 
 /**
- * Parses the gaps out of the notes of a query result. Nodes of all releases write them in the format of `gapsToNotes`.
- * `unlisted` is the number of older gaps that the notes only count.
+ * Parses the gaps out of the notes of a history query result. The notes are plain sentences, and nodes of all releases
+ * write a gap as `from TIME to TIME REASON`. `unlisted` is the number of older gaps that the notes only count, and
+ * `others` has the remaining notes.
  */
 export function splitNotes(notes: readonly string[] = []): {
   readonly gaps: readonly Gap[];

@@ -24,8 +24,9 @@ const lookBackMs = 30 * 86_400_000;
 const clockSkewMarginMs = 300_000;
 
 /**
- * Shows the newest readings and events of a device, up to the end of the charts' time range. Renders nothing if no
- * history records the device, because the charts already explain that.
+ * The Events and Readings tables on a device's page. They show the newest events and reported values that the history
+ * (the cluster's store of device data) has, up to the end of the charts' time range. Renders nothing if no history
+ * records the device, because the charts already explain that.
  */
 export function DeviceRecords(props: RecordsProps): VNode | null {
   const histories = useApi(address('readings/histories'), 30_000).data ?? [];
@@ -38,6 +39,10 @@ export function DeviceRecords(props: RecordsProps): VNode | null {
   );
 }
 
+/**
+ * Loads the newest items of the 30 days before the end of the range, newest first. `read` fetches one page. An empty
+ * `range.to` means now, and only then are the items polled.
+ */
 function useNewest<Item extends { readonly timeMs: number }>(
   device: string,
   read: (query: {

@@ -21,7 +21,10 @@ interface ExportProps {
 const readingsMax = 1_000_000;
 const [ofCharts, ofReadings] = ['The values of the charts', 'Each reading, as it was reported'];
 
-/** The Export button, which saves the shown time range as a CSV file. */
+/**
+ * The Export button of the history charts, which saves the shown time range as a CSV file. The user chooses between the
+ * aggregated values that the charts show, and the raw readings, which are fetched for the export.
+ */
 export function ExportHistory(props: ExportProps): VNode {
   const [dialogProps, setDialogProps] = useState<ExportProps>();
   return (
@@ -70,6 +73,10 @@ function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () 
   );
 }
 
+/**
+ * Yields the raw readings in batches, for the chart request `wish`. It first reads the device time ranges that only a
+ * stream has recorded (`streamed`), and then pages through the history for the devices in `recorded`.
+ */
 async function* readPoints({ wish, recorded, streamed }: ShownHistory): AsyncGenerator<readonly HistoryPoint[]> {
   const { from, to, properties } = wish;
   for (const part of streamed) {
