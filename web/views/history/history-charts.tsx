@@ -66,8 +66,12 @@ const keyboard = {
 const noProducts: readonly ProductModel[] = [];
 
 /**
- * Charts of the given devices, with the controls for time range, aggregate, period and properties. `children` are
- * rendered at the top of the controls card.
+ * Charts of the stored readings of the given devices, one for each property, for the History page and the page of a
+ * device. The controls keep their state in the URL: the time range, the properties, the period (the length of one time
+ * bucket) and the aggregate (how the readings of a bucket are combined).
+ *
+ * The charts refresh only while the range ends now, which an empty `to` means. `alarms` are marked on them, and their
+ * properties come first. `children` are rendered at the top of the controls card.
  */
 export function HistoryCharts({
   devices,
@@ -128,6 +132,10 @@ function readHistoryRequest(devices: readonly string[]): HistoryRequest {
   };
 }
 
+/**
+ * The selects for aggregate, period and properties. `wish` is what the URL requests, and `shown` is the data that was
+ * loaded.
+ */
 function ChartOptions({
   wish,
   shown,

@@ -1,3 +1,7 @@
+/**
+ * Conversions for the CSV export of the console's history charts. A `Series` is one line of a chart: the aggregated
+ * values of one property of one device.
+ */
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { HistoryPoint, HistoryValue } from '../../../src/features/history/api.js';
 import { toCell } from '../../../src/features/history/files/write-csv.js';
@@ -25,7 +29,8 @@ export function seriesToCsv(series: readonly Series[], products: readonly Produc
 }
 
 /**
- * Converts a report from a stream to the format of the history. If `properties` is empty, all properties are included.
+ * Converts a device report that was read from a stream to the flat format of the history's readings, so that both can
+ * be exported in one file. If `properties` is empty, all properties are included.
  */
 export function reportToPoint(
   device: string,

@@ -3,7 +3,11 @@ import { timeToText } from '../../data/format.js';
 import { Notice } from '../../ui/basics.js';
 import { splitNotes } from './chart-marks.js';
 
-/** Shows the notes of a history query result. Every restart leaves a gap, so the gaps are collapsed into one line. */
+/**
+ * Shows the warnings (`notes`) that came with a query of the stored device history. A gap is a time span in which
+ * readings may be missing. Every restart leaves one, so the gaps are collapsed into one line, which starts expanded
+ * only if data was lost.
+ */
 export function HistoryNotes({ notes }: { notes: readonly string[] | undefined }): VNode {
   const { gaps, unlisted, others } = splitNotes(notes);
   const count = gaps.length + unlisted;

@@ -1,3 +1,9 @@
+/**
+ * Turns stored device data into the lines and charts that the console draws. The data has two sources. A *history*
+ * stores the readings of devices, and computes aggregates such as the mean or maximum of each period. A *stream* is a
+ * general log of events, which supplies means for the devices or times that no history covers. Both are converted to
+ * `Series`, which are then grouped into charts.
+ */
 import { findTenant } from '../../../src/base/tenant-names.js';
 import { keyToPath } from '../../../src/base/value-paths.js';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
@@ -9,7 +15,7 @@ import { unitOf } from '../devices/model-values.js';
 /** The values of one property of one device. */
 export interface Series {
   readonly device: string;
-  /** Path of the property, in the notation of the history. */
+  /** Path of the property, with dots between nested names, such as `motor.speed`. */
   readonly property: string;
   readonly aggregate: HistoryAggregate;
   readonly points: readonly (readonly [timeMs: number, value: number])[];

@@ -1,3 +1,8 @@
+/**
+ * Loads the data of the console's device charts. The main source is a *history*, which stores the readings of devices
+ * and aggregates them by period. The fallback is a *stream*, a general log of events that may have recorded the same
+ * reports, and that supplies only means.
+ */
 import type { HistoryAggregate } from '../../../src/features/history/api.js';
 import { address } from '../../data/addresses.js';
 import { get, messageOf } from '../../data/api.js';
@@ -29,8 +34,10 @@ export interface HistoryRequest extends TimeRange {
 
 /** The data loaded for a `HistoryRequest`, ready to be drawn. */
 export interface ShownHistory {
+  /** The request for which this data was loaded. */
   readonly wish: HistoryRequest;
   readonly span: Span;
+  /** The aggregation period that was used, such as `5m` or `day`. */
   readonly every: string;
   readonly series: readonly Series[];
   /** All properties with numeric values in the range, each with one device that reports it. */
@@ -43,6 +50,7 @@ export interface ShownHistory {
   readonly hasHistory: boolean;
   /** True if neither a history nor a stream records any of the devices. */
   readonly isUnrecorded: boolean;
+  /** Warnings for the user, such as gaps in the history or a stream that could not be read. */
   readonly notes: readonly string[];
 }
 
@@ -138,7 +146,8 @@ async function readStream(range: StreamPart, period: string, fromMs: number | un
 async function findOlderPart(range: StreamPart, fromMs: number, periodMs: number): Promise<StreamPart | undefined> {
   const { device, from, to } = range;
   const [first] = (await get(address('readings', { device: [device], from, to, limit: 1 }))).items;
-  // The history has only summaries for this range. Read all of it: `addOlderSeries` drops the points that they cover.
+  // The history has only summaries for this range, and no raw readings. Read the whole range from the stream:
+  // `addOlderSeries` drops the points that the summaries cover.
   if (first === undefined) return range;
   if (first.timeMs - fromMs < periodMs) return undefined;
   return { device, from: new Date(fromMs).toISOString(), to: new Date(first.timeMs).toISOString() };

@@ -4,7 +4,10 @@ import { useApi } from '../../data/api.js';
 import { linkTo } from '../../data/routing.js';
 import { NextStep } from '../../ui/basics.js';
 
-/** Explains that there is no history, and suggests a way to add one that the session's permissions allow. */
+/**
+ * The empty state of a page that needs a history, which is the optional store of device readings. It shows `text`, and
+ * suggests a way to add a history that the session's permissions allow.
+ */
 export function NoHistory({ text }: { text: string }): VNode {
   const session = useApi(address('session'), 0).data;
   if (session === undefined || session === null) return <NextStep text={text} />;

@@ -40,7 +40,10 @@ export function goBy(move: Move, defaultRange: string): void {
   goToRange(moveRange(readRange(defaultRange), move, Date.now()));
 }
 
-/** Controls for the time range, which is stored in the URL. */
+/**
+ * Controls for the time range of charts and past alarms. The range is stored in the URL: `from` is a date or a duration
+ * before now, and `to` is a date or empty for now. `usual` is the default duration, such as `24h`.
+ */
 export function RangeBar({ usual }: { usual: string }): VNode {
   const range = readRange(usual);
   const [dialogRange, setDialogRange] = useState<readonly [from: string, to: string]>();

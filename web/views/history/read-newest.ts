@@ -1,10 +1,12 @@
 import type { Span } from '../../ui/chart-lines.js';
 
+/** Fetches the oldest page of a time span. `next` is set if the span has more items. */
 type ReadPage<Item> = (span: Span) => Promise<{ readonly items: readonly Item[]; readonly next?: string }>;
 
 /**
- * Returns the last `count` items of a range, oldest first. The history pages only forward from the oldest item, so a
- * range with more than one page is split recursively, and the later part is read first.
+ * Returns the last `count` stored readings or events of a time range, oldest first. The history API pages only forward
+ * from the oldest item, so a range with more than one page is split recursively, and the later part is read first.
+ * `isFirst` is false in the recursive calls.
  */
 export async function readNewest<Item extends { readonly timeMs: number }>(
   read: ReadPage<Item>,

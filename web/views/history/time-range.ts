@@ -1,3 +1,8 @@
+/**
+ * Time ranges of the console's charts: parsing, zooming and shifting them. A *range* is the pair of strings in the URL,
+ * and a *span* is the same interval resolved to timestamps. A *period* is the length of the time bucket that one point
+ * of a chart aggregates.
+ */
 import type { Span } from '../../ui/chart-lines.js';
 
 /**

@@ -1,3 +1,10 @@
+/**
+ * Builds the rows of the Backlogs table on the Overview page, which shows in one list where work is piling up. It
+ * merges three sources: the status of the bridges to external systems, the status of the streams, and the lags that
+ * nodes report. A lag is the number of events that wait for a rule, history, job or bridge, with the age of the oldest.
+ * A stream contributes its consumers, and the transfer of its records from a remote site (edge) to the central cluster
+ * (hub).
+ */
 import type { BridgeInfo } from '../../../src/features/bridges/api.js';
 import { type Lag, mergeLags } from '../../../src/host/lag.js';
 import type { StreamInfo } from '../../../src/state/streams/api.js';
@@ -9,6 +16,7 @@ export interface Backlog {
   /** Name of the stream to link to. Undefined for a rule, history, job or bridge. */
   readonly stream?: string;
   readonly waiting?: number;
+  /** Age of the oldest waiting item. */
   readonly oldestMs?: number;
   /** Badge of a queue that is not draining normally. Undefined if the queue is healthy. */
   readonly state?: string | undefined;
@@ -34,7 +42,8 @@ export function listBacklogs(
     const ifConnected = ready === false ? 'not ready' : undefined;
     const waiting = counters.waiting + counters.inFlight;
     const row = { kind: 'Bridge', name, waiting, state: state === 'connected' ? ifConnected : state } as const;
-    // Prefer the lag, which also counts the bridge's backlog stream.
+    // Prefer the lag to the counters, because it also counts the reports that wait in a separate stream while the
+    // bridge is stuck.
     const lag = lags.find((one) => one.kind === 'bridge' && one.name === name);
     return lag === undefined ? row : { ...row, waiting: lag.waiting, oldestMs: lag.oldestMs };
   });

@@ -1,3 +1,8 @@
+/**
+ * Computes the lines of the Overview page's charts of the last 24 hours. A *figure* is a cluster-wide total that is
+ * sampled once a minute, such as the number of connected devices. `columns` has one array for each figure, oldest value
+ * first, with `null` for a minute without a sample.
+ */
 import type { DayColumns } from '../../../src/console/fleet/fleet-day.js';
 import type { Figure } from '../../../src/console/fleet/fleet-figures.js';
 

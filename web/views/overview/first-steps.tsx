@@ -30,7 +30,10 @@ export function FirstSteps(props: FirstStepsProps): VNode | null {
   return isHidden || !props.session.manage.includes('devices') ? null : <Steps {...props} hide={hide} />;
 }
 
-/** Polls a list until it has an entry. `isFilled` is `undefined` until the first response arrives. */
+/**
+ * Polls the list at `path` until `findName` finds an item in it, and returns that item's name. `isFilled` is
+ * `undefined` until the first response arrives. If `path` is false, nothing is loaded and the list counts as empty.
+ */
 function useFirst<T>(
   path: Address<T> | false,
   findName: (response: T) => string | undefined,

@@ -20,7 +20,11 @@ interface ChartLine {
 const ranges = [1, 6, 24];
 const tableRows = 12;
 
-/** Charts of the fleet's figures over the last hours. All charts share one time axis and one pointer. */
+/**
+ * The Overview page's charts of the last 1, 6 or 24 hours. They show *figures*, which are cluster-wide totals that are
+ * sampled once a minute, such as connected devices or active alarms. A `DayLine` has one value for each minute, with
+ * `undefined` for a gap. All charts share one time axis and one pointer.
+ */
 export function LastDay({ series }: { series: readonly Series[] }): VNode {
   const loaded = useApi(address('fleet/day'), 30_000);
   const { columns = {}, endMs = 0 } = loaded.data ?? {};
@@ -138,6 +142,10 @@ function toShapes(line: DayLine, top: number): Readonly<Record<'gap' | 'area' | 
   return shapes;
 }
 
+/**
+ * The table that can replace the charts. Each row has the minimum and maximum of each line in one twelfth of the
+ * `length` minutes, newest row first.
+ */
 function Ranges(props: { name: string; drawn: readonly ChartLine[]; length: number; endMs: number }): VNode {
   const { name, drawn, length, endMs } = props;
   const size = length / tableRows;

@@ -1,3 +1,7 @@
+/**
+ * Two short tables of the Overview page, which show what needs attention: the most urgent alarms, and the backlogs,
+ * which are the queues in which messages wait to be processed or delivered.
+ */
 import type { ComponentChildren, VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import type { Alarm, AlarmPage } from '../../../src/features/rules/api/rule-state.js';

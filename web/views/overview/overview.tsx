@@ -65,8 +65,8 @@ export function Overview({ session, cluster, problems }: ViewProps): VNode {
 }
 
 /**
- * Returns the charts that the session may see. Their figures are cluster-wide sums, which are not recorded per tenant
- * or for a subset of the devices.
+ * Returns the charts that the session may see, each as its title and the names of the figures that it sums. A figure is
+ * a cluster-wide total, and is not recorded per tenant or for a subset of the devices.
  */
 function listSeries({ view, tenant, hasAllDevices }: SessionInfo): readonly Series[] {
   const queues: Figure[] = view.includes('streams') ? ['consumers', 'edges'] : [];
@@ -89,6 +89,7 @@ function useCounts(hasDevices: boolean): Loaded<Counts> {
   return hasDevices ? loaded : { data: noDevices };
 }
 
+/** Polls the queues in which messages wait, for the Backlogs table. A queue has a `state` only if it is unhealthy. */
 function useBacklogs(session: SessionInfo): Loaded<readonly Backlog[]> {
   const [hasBridges, hasStreams] = [canRead(session, 'bridges'), canRead(session, 'streams')];
   const bridges = useApi(hasBridges ? address('bridges') : undefined, 5000);
@@ -103,6 +104,7 @@ function useBacklogs(session: SessionInfo): Loaded<readonly Backlog[]> {
   };
 }
 
+/** Returns the tile of the device counts. A `FigureCard` is `[title, value, note, link]`. */
 function deviceCard(counts: Counts | undefined): FigureCard {
   if (counts === undefined) return ['Devices online', undefined, 'counting…', linkTo('devices')];
   const { online, offline, silent, unknown } = counts;

@@ -14,7 +14,11 @@ export interface Step {
   readonly command?: string | undefined;
 }
 
-/** Returns the steps from an empty cluster to a fleet that reports. Empty for a session that may not manage devices. */
+/**
+ * Returns the steps of the First steps checklist on the Overview page, which leads from an empty cluster to devices
+ * that report. `product` is the name of an existing product, for the suggested command and link. The list is empty if
+ * the session may not manage devices, or if it has no tenant and is limited to some devices.
+ */
 export function listSteps(session: SessionInfo, has: Progress, product?: string): readonly Step[] {
   const { manage, modules, tenant, hasAllDevices } = session;
   if (!manage.includes('devices') || (tenant === undefined && !hasAllDevices)) return [];

@@ -9,8 +9,9 @@ import { Card, Code, Text } from '../../ui/basics.js';
 const subjectsMax = 3;
 
 /**
- * Lists the single points of failure. They follow from the configuration and not from an error, so they do not count as
- * problems.
+ * The card of the Overview page that lists the single points of failure which the nodes report: things that one failure
+ * can lose, such as a stream without a replica. They follow from the configuration and not from an error, so they are
+ * shown apart from the cluster's current problems.
  */
 export function WeakPoints({ session }: { session: SessionInfo }): VNode | null {
   const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 30_000);

@@ -1,3 +1,9 @@
+/**
+ * The titles, descriptions and templates that the console shows for each kind of resource. A resource is a YAML
+ * document that the cluster stores and its nodes run, and its `kind` field says what it is, such as a rule or an
+ * account.
+ */
+
 /** How the console describes a kind of resource to the user. */
 interface KindDescription {
   readonly title: string;

@@ -2,8 +2,10 @@ import { fieldOf, toItems } from '../../forms/form-values.js';
 import { findValue } from './resource-form.js';
 
 /**
- * Whether the changes would remove an account's permission to manage resources. `stored` has the YAML documents of the
- * account and the roles, by id.
+ * Whether the changes would remove an account's permission to manage resources, which are the stored YAML documents
+ * that include accounts and roles. The resource editor uses this to warn users before they lock themselves out.
+ * `stored` has the current documents of the account and the roles, by id, and `after` is the new text of a changed
+ * document.
  */
 export function losesOwnPermission(
   account: string,

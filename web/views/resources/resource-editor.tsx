@@ -32,7 +32,15 @@ interface ResourceEditorProps {
   readonly onApplied: (id: string) => void;
 }
 
-/** Edits a resource in a form and a YAML editor, side by side. The YAML text is the only state, and both modify it. */
+/**
+ * The console's editor of a resource, which is a YAML document that the cluster stores and its nodes run, such as a
+ * product or an account. It shows a form, generated from the schema of the resource's kind, next to a YAML editor. The
+ * YAML text is the only state, and both modify it.
+ *
+ * Three other versions of the text are tracked. `first` is what the editor shows before any edit. `origin` is what the
+ * cluster has now, and is empty if the resource does not exist. `began` is what `origin` was at the first edit, so a
+ * difference between these two reveals a concurrent change.
+ */
 export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }: ResourceEditorProps): VNode {
   const mayChange = session.manage.includes('resources');
   const origin = id === '' || isGone === true ? '' : stored;
@@ -115,6 +123,9 @@ function useSchema(kind: string, value: unknown, session: SessionInfo): FormSche
   return declared && tailorSchema(declared, value, { ids, isTenant });
 }
 
+/**
+ * The result of a validation. `faults` are the errors in the document, and `error` is set if the request itself failed.
+ */
 interface Check {
   readonly faults: readonly DocumentError[];
   readonly error?: string;

@@ -1,9 +1,18 @@
+/**
+ * Helpers for the console's forms that edit resources, which are YAML documents that the cluster stores under an id of
+ * the form `kind/name`. Most of them deal with tenants, the customers who share a cluster. A tenant sees only its own
+ * resources, under plain names. An operator of the cluster sees those of all tenants, with the tenant as a prefix of
+ * the name.
+ */
 import { findTenant, toOwnName } from '../../../src/base/tenant-names.js';
 import type { FormSchema } from '../../forms/form-schema.js';
 import { chooseVariant, fieldOf } from '../../forms/form-values.js';
 import { readYaml, setInYaml } from '../../forms/yaml-edit.js';
 
-/** Splits a `kind/name` id. In the ids that an operator sees, the name includes the tenant. */
+/**
+ * Splits a `kind/name` id. If the name has a tenant prefix, as in the ids that an operator sees, the tenant is returned
+ * separately.
+ */
 export function splitId(id: string): { kind: string; name: string; tenant: string | undefined } {
   const [kind = '', name = ''] = id.split('/');
   return { kind, name: toOwnName(name), tenant: findTenant(name) };

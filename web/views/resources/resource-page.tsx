@@ -20,7 +20,11 @@ export function isResourcePage(): boolean {
   return parameter('id') !== '' || parameter('new') !== '';
 }
 
-/** Creates or edits the resource that the URL names. `back` is the label of the link back to the list. */
+/**
+ * The page that creates or edits the resource that the URL names. A resource is a YAML document that the cluster stores
+ * and its nodes run, and its kind says what it is, such as a rule or an account. The Resources, Accounts and Tenants
+ * pages all show this page in place of their lists. `back` is the label of the link back to the list.
+ */
 export function ResourcePage({ session, back }: { session: SessionInfo; back: string }): VNode {
   const id = parameter('id');
   return (
@@ -35,6 +39,10 @@ function showApplied(id: string): void {
   if (id !== parameter('id')) location.hash = linkTo(viewName(), { id, applied: 1 });
 }
 
+/**
+ * Shows the editor with a template for the kind in `?new=KIND`, or else the list of kinds to choose from. The
+ * pseudo-kind `other` starts with an almost empty document.
+ */
 function NewResource({ session }: { session: SessionInfo }): VNode {
   const declared = useDeclaredKinds();
   const [kind, tenant] = [parameter('new'), parameter('tenant')];
@@ -137,7 +145,10 @@ export function DeleteResource({ id, question, next }: { id: string; question: s
   );
 }
 
-/** Lists the latest commits of one resource, or of all resources if `id` is empty. */
+/**
+ * Lists the latest commits (applied changes) of one resource, or of all resources if `id` is empty. Each commit has a
+ * revision number, and an earlier revision can be restored.
+ */
 export function History({ id, mayChange }: { id: string; mayChange: boolean }): VNode {
   const loaded = useApi(address('resources/history', { filter: id, limit: 20 }), 0);
   return (

@@ -8,7 +8,11 @@ import { Filter } from '../../ui/forms.js';
 import { Pages, Table } from '../../ui/table.js';
 import { DeleteResource, History, isResourcePage, ResourcePage } from './resource-page.js';
 
-/** The Resources page: the resources, their state on each node, and their commit history. */
+/**
+ * The Resources page of the console: the resources, their state on each node, and the history of their changes. A
+ * resource is a YAML document that the cluster stores and its nodes run, such as a rule, a stream or an account. Each
+ * change gets a higher revision number.
+ */
 export function Resources({ session }: ViewProps): VNode {
   if (isResourcePage()) return <ResourcePage session={session} back="All resources" />;
   const mayChange = session.manage.includes('resources');
@@ -74,6 +78,10 @@ function List({ mayChange, isTenant }: { mayChange: boolean; isTenant: boolean }
   );
 }
 
+/**
+ * Shows the revision of each node, and the resources that are not ready on it. Passing a revision limits the response
+ * to such resources, and revision 0 avoids waiting for a newer one.
+ */
 function Nodes({ isTenant }: { isTenant: boolean }): VNode {
   const loaded = useApi(address('resources/status', { revision: 0 }));
   return (

@@ -14,6 +14,7 @@ import { toFileName, type UploadCalls, uploadFile, type UploadProgress } from '.
 interface FilesProps {
   readonly rollouts: readonly RolloutStatus[];
   readonly mayChange: boolean;
+  /** Whether the user may start a rollout. */
   readonly mayStart: boolean;
 }
 
@@ -25,7 +26,10 @@ const calls: UploadCalls = {
   abort: (input) => post('files/abort', input),
 };
 
-/** The files of the cluster. */
+/**
+ * The Files card of the Rollouts page, which lists, uploads and deletes the files that the cluster stores. A rollout,
+ * which is a firmware update of many devices, needs its firmware as such a file.
+ */
 export function Files(props: FilesProps): VNode {
   const loaded = useApi(address('files'), 5000);
   const [isOpen, setOpen] = useState(false);
