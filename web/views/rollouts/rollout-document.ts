@@ -1,3 +1,9 @@
+/**
+ * Converts the values of the console's Start a rollout form to the YAML document that is applied to the cluster. A
+ * rollout updates the firmware of a product's devices, optionally only of those with certain labels or ids, in stages
+ * called waves.
+ */
+
 /** The values of the rollout form, keyed by the field names of a rollout document. */
 export type RolloutForm = Readonly<Record<string, string>>;
 

@@ -1,3 +1,4 @@
+/** Badges and progress bars for the console's pages about rollouts, which are firmware updates of many devices. */
 import type { VNode } from 'preact';
 import type { RolloutDeviceState, RolloutState, RolloutStatus } from '../../../src/features/rollouts/api.js';
 import { numberToText } from '../../data/format.js';
@@ -22,7 +23,7 @@ export function StateBadge({ of }: { of: RolloutState | RolloutDeviceState }): V
   return <span class={`badge ${tones[of]}`}>{of}</span>;
 }
 
-/** Counts the devices that have an update order and have not finished it. */
+/** Counts the devices that have been sent the message to update (an order), and have not finished the update. */
 export function countOpen({ devices }: RolloutStatus): number {
   return devices.ordered + devices.downloading + devices.installing;
 }

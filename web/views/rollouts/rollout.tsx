@@ -26,7 +26,14 @@ const states: readonly RolloutDeviceState[] = [
   'skipped',
 ];
 
-/** One rollout with its waves and devices. */
+/**
+ * The console page of one rollout, with its progress and the buttons to pause, resume, retry and cancel it. A rollout
+ * updates the firmware of many devices in stages called waves. An *order* is the message that makes one device update,
+ * and it is open until the update has succeeded or failed.
+ *
+ * A rollout is `halted` when too many devices have failed. A device without an order is `waiting`, or `absent` if it is
+ * offline.
+ */
 export function Rollout(props: RolloutProps): VNode {
   const { name, product, version, file, state, reason, devices, startedMs } = props.status;
   return (

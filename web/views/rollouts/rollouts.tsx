@@ -14,14 +14,18 @@ import { StartRollout } from './start-rollout.js';
 
 const pageRows = 50;
 
-/** The Rollouts page: firmware updates and their files. */
+/**
+ * The Rollouts page of the console. A rollout updates the firmware of many devices, in stages called waves. Depending
+ * on the URL, the page shows the list of rollouts with the stored firmware files, one rollout (`name`), or the form
+ * that starts one (`new`).
+ */
 export function Rollouts({ session }: ViewProps): VNode {
   const { view, manage, modules } = session;
   const hasStore = modules.includes('files');
   const mayStart = manage.includes('resources') && modules.includes('resources') && hasStore;
   const isForm = mayStart && parameter('new') !== '';
-  // A single rollout is also read from the list, because its own endpoint fails until the leader has picked up its
-  // document.
+  // A single rollout is also read from the list, because the endpoint for one rollout fails until the node that leads
+  // the rollouts has picked up its document.
   const loaded = useApi(isForm ? undefined : address('rollouts'), 2000);
   const name = parameter('name');
   if (isForm) return <StartRollout session={session} />;

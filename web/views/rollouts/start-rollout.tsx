@@ -13,11 +13,17 @@ import { formToDocument, readIds, readLabels, type RolloutForm } from './rollout
 interface Plan {
   readonly id: string;
   readonly name: string;
+  /** The YAML document of the rollout. */
   readonly text: string;
+  /** The confirmation message, which says which devices will be updated. */
   readonly question: string;
 }
 
-/** The form that starts a rollout. */
+/**
+ * The form that starts a rollout, which updates the firmware of many devices in stages called waves. The form is
+ * converted to a YAML document. Review has a node check the document and asks for confirmation, and applying the
+ * document starts the rollout.
+ */
 export function StartRollout({ session: { view, modules } }: { session: SessionInfo }): VNode {
   const hasDevices = modules.includes('devices');
   const files = useApi(view.includes('files') && modules.includes('files') ? address('files') : undefined, 0);
@@ -82,6 +88,10 @@ async function makePlan(form: RolloutForm, mayCount: boolean): Promise<Plan> {
   return { id: change.id, name, text, question };
 }
 
+/**
+ * Applies the document and opens the rollout's page. The empty text in `before` makes the request fail if somebody has
+ * created a rollout of this name in the meantime.
+ */
 async function apply({ id, name, text }: Plan): Promise<void> {
   await post('resources/apply', { text, before: { [id]: '' } });
   location.hash = linkTo('rollouts', { name });

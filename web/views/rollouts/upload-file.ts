@@ -1,6 +1,7 @@
 import { bytesToBase64 } from '../../../src/base/base64.js';
 import { Sha256 } from './sha256.js';
 
+/** Identifies an upload in progress: the name of the file, and the id that `begin` returned. */
 interface UploadRef {
   readonly name: string;
   readonly upload: string;
@@ -41,8 +42,9 @@ export interface UploadOptions {
 const chunkBytes = 512 * 1024;
 
 /**
- * Uploads a file in chunks. After a failure the cluster retains the chunks for an hour, and the next upload with the
- * same name and content resumes from there.
+ * Uploads a local file, such as a firmware image, from the browser to the cluster's file store. It reads the file
+ * twice: first to compute its SHA-256, and then to send it in chunks. After a failure the cluster retains the chunks
+ * for an hour, and the next upload with the same name and content resumes from there.
  */
 export async function uploadFile(
   calls: UploadCalls,

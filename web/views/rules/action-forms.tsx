@@ -1,3 +1,9 @@
+/**
+ * The forms of the composer, the console's visual rule editor, for each kind of action that a rule can run, such as
+ * publishing an event or sending an HTTP request. Each input is bound by its `of` prop to a `YamlCursor`, which reads
+ * and edits one field of the rule's YAML text. An input with `isKept` leaves its field in the YAML when it is empty.
+ * `OtherFields` shows the fields for which a form has no input.
+ */
 import type { VNode } from 'preact';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import { useComposer } from './composer-context.js';
@@ -18,12 +24,12 @@ import {
 import type { YamlCursor } from './yaml-cursor.js';
 import { ValuesField } from './stage-forms.js';
 
-/** Props of an action's form. `of` is the field that names the action, such as `http`. */
+/** Props of an action's form. `of` points to the field that names the action, such as `http`. */
 export interface ActionProps {
   readonly of: YamlCursor;
 }
 
-/** Form of the `to` action. */
+/** Form of the `to` action, which publishes the rule's output on a topic. */
 export function PublishForm({ of }: ActionProps): VNode {
   return <TextField label="Topic" of={of} hint="/hot/{device}" isKept isCode isWide />;
 }
@@ -112,7 +118,10 @@ function commandsOf(
   ];
 }
 
-/** For each channel of `notify`, the fields that are specific to it. */
+/**
+ * The fields of `notify` that are specific to each way of sending. A `receiver` is a mailbox, webhook or chat that is
+ * configured outside the rule.
+ */
 const channelFields: Readonly<Record<string, readonly string[]>> = {
   receiver: ['receiver'],
   webhook: ['webhook', 'body', 'headers', 'timeout', 'tls'],
@@ -211,7 +220,7 @@ export function HttpForm({ of }: ActionProps): VNode {
   );
 }
 
-/** Form of the `call` action. */
+/** Form of the `call` action, which calls a method of a service. */
 export function CallForm({ of }: ActionProps): VNode {
   return (
     <>
@@ -224,7 +233,7 @@ export function CallForm({ of }: ActionProps): VNode {
   );
 }
 
-/** Form of the `set` action. */
+/** Form of the `set` action, which writes a value to a shared map. */
 export function SetForm({ of }: ActionProps): VNode {
   return (
     <>
@@ -237,7 +246,10 @@ export function SetForm({ of }: ActionProps): VNode {
   );
 }
 
-/** Form of the `stream` and `bridge` actions. Entering a topic expands the short form, a plain name, to a map. */
+/**
+ * Form of the `stream` and `bridge` actions, which append the rule's output to a stream or pass it to a bridge.
+ * Entering a topic expands the short form, a plain name, to a map.
+ */
 export function QueueForm({ of }: ActionProps): VNode {
   const { streams, bridges } = useComposer();
   const isStream = /^stream$/i.test(String(of.path.at(-1)));

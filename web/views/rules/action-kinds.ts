@@ -1,3 +1,8 @@
+/**
+ * The catalogue of actions in the composer, the console's visual rule editor. An action is what a rule does with its
+ * result, such as sending a notification. Each is shown as a card with a title, a one-line summary and a form. An item
+ * in one of a rule's lists is a *step*: an action, a delay, a condition or a nested list.
+ */
 import type { VNode } from 'preact';
 import {
   type ActionProps,
@@ -26,6 +31,10 @@ export interface ActionKind {
   readonly Form?: (props: ActionProps) => VNode;
   /** Returns the initial value of a new action. */
   readonly create: (composer: ComposerState) => unknown;
+  /**
+   * Returns the summary on the card. `of` points to the action's field in the rule's YAML. By default the summary is
+   * that field's value.
+   */
   readonly describe?: (of: YamlCursor, composer: ComposerState) => string;
 }
 

@@ -1,3 +1,7 @@
+/**
+ * The shared state of the composer, the console's visual rule editor. The composer shows each part of a rule's YAML
+ * text as a card, which opens into a form.
+ */
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
@@ -14,6 +18,7 @@ export interface PlacedError {
 
 /** State that all cards of the composer share. */
 export interface ComposerState {
+  /** Cursor at the root of the rule's YAML, through which the cards read and edit it. */
   readonly rule: YamlCursor;
   /** The parsed running version of the rule, and its live counts. */
   readonly running: { readonly value: unknown; readonly tally: Tally } | undefined;
@@ -21,10 +26,13 @@ export interface ComposerState {
   readonly streams: readonly string[];
   readonly bridges: readonly string[];
   readonly receivers: readonly string[];
-  /** Values that expressions can read in each phase, for use as suggestions. */
+  /**
+   * The values that expressions can read, for use as suggestions. They depend on the expression's position in the rule
+   * (its phase): on the incoming event, after the window, or in an action.
+   */
   readonly offers: Readonly<Record<Phase, Offers>>;
   readonly faults: readonly PlacedError[];
-  /** Id of the card whose form is open. */
+  /** Id of the card whose form is open, or empty if none is. */
   readonly open: string;
   readonly setOpen: (id: string) => void;
   /**

@@ -40,8 +40,12 @@ const aboutSecrets =
   'A step keeps its hidden secret if you change the step or its list, but not both at once. Apply in between, or type the secret again.';
 
 /**
- * The visual editor of a rule, with one card for each stage and action. It holds no copy of the rule: every change is
- * written to the YAML text, and the cards are rendered from that text.
+ * The console's visual editor of a rule. A rule takes events from a source, passes them through optional *stages* (such
+ * as a condition, a time window or an alarm), and then runs actions. Each of these is shown as a card that opens into a
+ * form.
+ *
+ * The composer holds no copy of the rule: every change is written to the YAML text through a `YamlCursor`, which points
+ * to one field, and the cards are rendered from that text.
  */
 export function Composer({ text, onInput, running, isNew, faults, session }: ComposerProps): VNode {
   const box = useRef<HTMLDivElement>(null);
@@ -98,8 +102,9 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
 }
 
 /**
- * Returns the function that applies an edit to the latest text and updates the guard (see `updateGuard`), and the error
- * of a failed edit.
+ * Returns the function that applies an edit to the latest text, and the error of a failed edit. Each edit also updates
+ * the *guard*: generated checks at the start of `where`, which filter out events that lack a field that the alarm or
+ * window reads.
  */
 function useChange(text: string, onInput: (text: string) => void): { change: ChangeText; error: string } {
   const [failure, setFailure] = useState({ text, error: '' });

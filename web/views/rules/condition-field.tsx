@@ -1,3 +1,10 @@
+/**
+ * The input for a condition in the console's visual rule editor. A simple condition such as
+ * `value.properties.temperature > 30` is edited as rows, one for each comparison (`Clause`), and any other as text.
+ * `Offers` are the values that the condition can read, from which the user chooses a property. A *presence check*, such
+ * as `has(value.properties.temperature)`, is generated before a comparison so that it is false for an event without
+ * that field.
+ */
 import type { VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
 import { useComposer } from './composer-context.js';
@@ -16,15 +23,20 @@ import type { YamlCursor } from './yaml-cursor.js';
 
 interface ConditionProps {
   readonly label: string;
+  /** The field of the rule's YAML that has the condition. */
   readonly of: YamlCursor;
+  /**
+   * The position of the condition in the rule, which decides what it can read: the event, also the window's results, or
+   * also the alarm.
+   */
   readonly phase: Phase;
   /** Message that describes the default behaviour without a condition. If undefined, the condition is required. */
   readonly usual?: string;
   /** The part of `of` to edit. Defaults to the whole value. */
   readonly part?: { readonly text: string; readonly set: (text: string | undefined) => void };
   /**
-   * True if the rule's guard already checks that the fields exist, so the condition needs no presence checks of its
-   * own.
+   * True if generated checks in the rule's `where` already filter out events without the fields, so the condition needs
+   * no presence checks of its own.
    */
   readonly isGuarded?: boolean;
 }
@@ -36,7 +48,7 @@ export function firstClause({ list, base, hasModel }: Offers): Clause {
   return isUseful ? createClause(first.expression, first.model) : createClause(base, undefined);
 }
 
-/** Returns the initial expression of a new condition. */
+/** Returns the initial expression of a new condition. With `hasChecks`, it includes presence checks. */
 export function firstCondition(offers: Offers, hasChecks = false): string {
   return conditionToText({ join: '&&', clauses: [firstClause(offers)] }, hasChecks);
 }

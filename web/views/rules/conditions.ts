@@ -1,4 +1,10 @@
-/** Converts between a condition's expression and the rows of simple comparisons that the rule composer shows. */
+/**
+ * Converts between the expression of a rule's condition and the rows of simple comparisons that the console's visual
+ * rule editor shows.
+ *
+ * A comparison can be preceded by generated *presence checks*, which make it false for an event that lacks the field.
+ * They belong to its row and are not shown: `has(value.properties.co2) && value.properties.co2 > 1000` is one row.
+ */
 import type { ValueModel } from '../../../src/features/devices/api/product.js';
 
 /** The comparison operators, with their labels. */
@@ -34,6 +40,10 @@ const quoted = String.raw`"(?:[^"\\\p{Cc}]|\\["\\nrt])*"`;
 const numeric = String.raw`(?:-?[\d.]+(?:e-?\d*)?|-)`;
 const literal = String.raw`${quoted}|'[^'\\]*'|${numeric}|true|false|null`;
 const field = String.raw`(?!(?:true|false|null)\b)[A-Za-z_](?:[\w.]|\[${quoted}\])*`;
+/**
+ * The patterns of one row with the operator that follows it: a comparison, a string method, `has(field)`, and a bare or
+ * negated field.
+ */
 const forms = [
   String.raw`(?<field>${field})\s*(?<comparison>[<>=!]=|[<>])\s*(?<literal>${literal}|)`,
   String.raw`(?<field>${field})\.(?<comparison>contains|startsWith)\((?<literal>${literal}|)\)`,
@@ -41,7 +51,9 @@ const forms = [
   String.raw`(?<not>!?)(?<field>${field})`,
 ].map((form) => new RegExp(String.raw`^\s*${form}\s*(?<join>&&|\|\||$)`, 'u'));
 
+/** Matches one presence check at the start of an expression. */
 const check = new RegExp(String.raw`^(?:has\(${field}\)|${quoted} in ${field}) && `, 'u');
+/** Matches one level of a field's path, as `.name` or `["name"]`. */
 const step = new RegExp(String.raw`\.[A-Za-z_]\w*|\[${quoted}\]`, 'gu');
 
 /**

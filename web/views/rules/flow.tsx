@@ -2,7 +2,11 @@ import type { VNode } from 'preact';
 import type { FlowBox, RuleFlow } from '../../../src/features/rules/rule-view.js';
 import { Code, Text } from '../../ui/basics.js';
 
-/** Draws a rule as boxes and arrows. The markup is nested lists, so that a screen reader follows the same flow. */
+/**
+ * Draws a rule as boxes and arrows, for console users who may view the rule but not edit it. `stages` are the source of
+ * the events and the processing that follows, such as a condition or a window. The `actions` come after them and run in
+ * parallel. The markup is nested lists, so that a screen reader follows the same flow.
+ */
 export function Flow({ flow: { stages, actions, onFailure } }: { flow: RuleFlow }): VNode {
   return (
     <div class="flow" tabIndex={0} role="group" aria-label="Drawing of the rule">

@@ -26,8 +26,12 @@ const requestTimeoutMs = 70_000;
 const shownMax = 300;
 
 /**
- * Dry-runs a rule's text over the history, and compares it with the stored rule. Leaving the page aborts the run.
- * Renders nothing without the permission to view devices.
+ * The card of the rule editor that shows what an edited rule would have done in the past. A node replays the history
+ * (the stored reports and events of devices) through the rule's YAML `text` without sending anything. The card compares
+ * the resulting alarms with those of the stored version of the rule. If the rule derives new readings, which
+ * `run.points` counts, the user can then write them to the history.
+ *
+ * Leaving the page aborts the run. Renders nothing without the permission to view devices.
  */
 export function HistoryDryRun({ text, session }: { text: string; session: SessionInfo }): VNode | null {
   const [completed, setCompleted] = useState<CompletedRun>();
@@ -72,8 +76,8 @@ export function HistoryDryRun({ text, session }: { text: string; session: Sessio
 }
 
 /**
- * Returns the run, or throws an error that lists the rule's validation errors, because a tenant does not see them below
- * the editor.
+ * Returns the run, or throws an error that lists the rule's validation errors. They are listed here because the editor
+ * does not validate the text of a tenant's user while it is typed.
  */
 function resultToRun({ run, faults }: PastResult): PastRun {
   if (run !== undefined) return run;

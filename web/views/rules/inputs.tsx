@@ -1,3 +1,8 @@
+/**
+ * The form inputs of the console's visual rule editor. `Input`, `Select` and `LiteralInput` take a value and a
+ * callback. The components with an `of` prop are bound to the rule's YAML text instead: `of` is a `YamlCursor` that
+ * points to one field, and `of.set` edits the text, or removes the field if it is given `undefined`.
+ */
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useState } from 'preact/hooks';
 import type { ValueModel } from '../../../src/features/devices/api/product.js';
@@ -109,7 +114,10 @@ export function TextField({ of, isKept = false, isNumber = false, ...props }: Te
   );
 }
 
-/** Edits an expression, and suggests the fields that are available in its phase. */
+/**
+ * Edits an expression, and suggests the fields that it can read. Those depend on `phase`, its position in the rule: on
+ * the incoming event, after the window, or in an action.
+ */
 export function ExpressionField({ phase, ...props }: TextProps & { phase: Phase }): VNode {
   const suggestions = useComposer().offers[phase].list.map(({ expression }) => expression);
   return <TextField isCode isNumber suggestions={suggestions} {...props} />;

@@ -4,7 +4,10 @@ import { address } from '../../data/addresses.js';
 import { follow, messageOf, useVisible } from '../../data/api.js';
 import { addToTally, type Tally } from './step-counts.js';
 
-/** The live counts of a running rule. */
+/**
+ * The live counts of a running rule. `tally` says how often each outcome has occurred, for incoming events and for each
+ * step, and has a few recent examples.
+ */
 export interface LiveTally {
   readonly tally: Tally;
   /** Time at which the counting began. Undefined until a node responds. */
@@ -15,8 +18,9 @@ export interface LiveTally {
 }
 
 /**
- * Follows the activity of a rule while the tab is visible. The counts restart on each reconnect, and whenever `version`
- * changes. Does nothing if `name` is empty.
+ * Subscribes to the activity of the running rule `name`, so that the rule editor can show live counts on each step. It
+ * runs only while the tab is visible. The counts restart on each reconnect, and whenever `version` (the rule's stored
+ * text) changes. Does nothing if `name` is empty.
  */
 export function useLiveTally(name: string, version: string): LiveTally {
   const [live, setLive] = useState<LiveTally>({ tally: new Map() });

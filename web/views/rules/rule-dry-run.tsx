@@ -13,7 +13,11 @@ import { Table } from '../../ui/table.js';
 
 const shownMax = 300;
 
-/** Dry-runs a rule's text on events that are loaded from a stream, recorded from the bus, or typed by hand. */
+/**
+ * The card of the rule editor that tests a rule before it is applied. A node runs the YAML `text` on sample events
+ * without sending or storing anything, and the card lists what the rule would have done. The events are loaded from a
+ * stream, typed by hand, or recorded live from the rule's topic patterns, `from`.
+ */
 export function RuleDryRun({
   text,
   from,

@@ -30,14 +30,20 @@ interface RuleEditorProps {
 }
 
 /**
- * Shows the composer and the YAML editor side by side. Both edit the same text, which a node validates as it changes.
+ * The console's editor of a rule. It shows the composer, a visual editor with one card for each step, next to the YAML
+ * editor. Both edit the same text, which a node validates as it changes. Below them are the dry runs, which test the
+ * text without side effects.
+ *
+ * `first` is the text before any edit, and `began` is what the cluster had stored at the first edit, so that a
+ * concurrent change can be detected.
  */
 export function RuleEditor({ rule, product = '', file, session }: RuleEditorProps): VNode {
   const { name, text: stored, from: storedFrom } = rule ?? { name: '', text: createText(product), from: [] };
   const first = useMemo(() => withTenant(`rule/${name}`, stored), [name, stored]);
   const [text, setText, began] = useDraft(session.user, `rules ${name} ${product}`, first, stored);
   const schema = useKindSchema('rule');
-  // Nodes neither validate a tenant's text nor dry-run it on given events. A tenant sees the errors in the review.
+  // Nodes do not offer live validation, or a dry run on given events, to the users of a tenant. Those users see the
+  // errors when they review the change before applying it.
   const mayDryRun = session.tenant === undefined;
   const { faults, placed, lines, error } = useCheck(mayDryRun && text !== first ? text : undefined);
   const live = useLiveTally(name, stored);
@@ -114,8 +120,13 @@ function errorToLines({ line, expected, found, example }: RuleCheck['faults'][nu
   return `Line ${line}: expected ${expected}, found ${found}${example === undefined ? '' : `\nExample: ${example}`}`;
 }
 
+/**
+ * The result of a validation. `faults` are the errors in the rule, and `error` is not empty if the request itself
+ * failed.
+ */
 interface Checked {
   readonly faults: RuleCheck['faults'];
+  /** The first errors with the paths of their fields, so that the composer can show each on its card. */
   readonly placed: readonly PlacedError[];
   /** The errors as messages to show below the editor. */
   readonly lines: readonly string[];
