@@ -1,9 +1,10 @@
 /**
- * Maintains the *guard* of a rule: presence checks that the composer generates at the beginning of `where`.
+ * Maintains the *guard* of a rule: checks such as `has(value.properties.co2)` that the composer, the console's visual
+ * rule editor, generates at the beginning of the rule's event filter, `where`.
  *
- * A false `raise` clears an alarm, so `raise` cannot itself skip an event in which a field is missing. The guard
- * filters such events out earlier, by checking for the fields that the alarm and the window read. The Condition card
- * shows only the rest of `where`.
+ * An alarm clears when its condition `raise` is false, so `raise` cannot itself skip an event in which a field is
+ * missing. The guard filters such events out earlier, by checking for the fields that the alarm and the window read.
+ * The composer's Condition card shows only the rest of `where`, which is called the user's *own* condition here.
  */
 import { type Path, readTypedYaml } from '../../forms/yaml-edit.js';
 import { presenceChecksOf, type Clause, conditionToText, findCondition } from './conditions.js';
@@ -63,6 +64,10 @@ function isComplete({ field, comparison, literal }: Clause): boolean {
   return !field.endsWith('.') && (comparison === 'has' || !['', '-'].includes(literal));
 }
 
+/**
+ * Returns the expressions from which the guard is derived: the alarm's condition, and the inputs of the window's
+ * aggregates.
+ */
 function inputsOf(rule: YamlCursor): { raise: string; aggregated: string[] } {
   const aggregate = rule.field('aggregate');
   const entries = aggregate.names.map((name) => aggregate.entry(name));

@@ -15,7 +15,10 @@ import { Flow } from './flow.js';
 
 const RuleEditor = lazy(async () => (await import('./rule-editor.js')).RuleEditor);
 
-/** The Rules page: the list of rules, one rule, or the editor for a new one. */
+/**
+ * The Rules page of the console: the list of rules, one rule, or the editor for a new one. A rule is a YAML document
+ * that says which events to take and what to do with them, such as raising an alarm.
+ */
 export function Rules({ session }: ViewProps): VNode {
   const name = parameter('name');
   const mayAdd = session.manage.includes('rules') && session.modules.includes('resources');
@@ -168,6 +171,10 @@ function Rule({ name, session }: { name: string; session: SessionInfo }): VNode 
   );
 }
 
+/**
+ * Whether the rule is a resource, which is a document that the cluster stores and the console can change. Other rules
+ * come from elsewhere, such as a file on a node.
+ */
 function isResource({ file, name }: RuleRow): boolean {
   return file === `rule/${name}`;
 }

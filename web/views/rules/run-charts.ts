@@ -14,8 +14,12 @@ interface RunChart {
 }
 
 /**
- * Builds the charts of a dry run over the history. They end where the run was cut off, because zeros after that would
- * be misleading.
+ * Builds the charts of a dry run in which an edited rule was replayed over the stored device history. They show the
+ * alarms that differ between the `edited` and the `stored` version of the rule, the active alarms of each version, and
+ * the range of the properties that the rule reads (`series`).
+ *
+ * `timesMs` has the start of each period. The charts end at `reachedMs`, where the run may have been cut off, because
+ * zeros after that would be misleading.
  */
 export function runToCharts(
   { timesMs, periodMs, reachedMs, edited, stored, counts, alarms, series }: PastRun,

@@ -6,12 +6,19 @@ import { type DeviceSource, deviceSources, findDeviceSource, sourceToPattern, de
 import { StepCard } from './step-card.js';
 import { countStage } from './step-counts.js';
 
-/** The fields of a rule that the Source card edits. */
+/**
+ * The fields of a rule that the Source card edits. `from` has the topic patterns, and `at` and `timeZone` a cron
+ * schedule instead. `each` is the expression whose value (the key) separates alarms and windows, such as one for each
+ * device. `time` reads an event's own timestamp, and `late` is how long to wait for older events.
+ */
 export const sourceFields = ['from', 'at', 'timeZone', 'each', 'time', 'late'];
 
 const kinds: readonly Choice[] = [...Object.entries(deviceSources), ['topic', 'Any topic'], ['at', 'A schedule']];
 
-/** The Source card, which selects the events or the schedule that trigger a rule. */
+/**
+ * The first card of the console's visual rule editor, which selects the events or the schedule that trigger a rule. Its
+ * inputs edit the rule's YAML text directly.
+ */
 export function SourceCard(): VNode {
   const { rule, running } = useComposer();
   const [from, at] = [rule.field('from'), rule.field('at')];
@@ -35,7 +42,7 @@ export function SourceCard(): VNode {
 function SourceForm(): VNode {
   const { rule } = useComposer();
   const [from, at, each] = [rule.field('from'), rule.field('at'), rule.field('each')];
-  // A `total` accepts only reports, and defines its own key and time.
+  // A `total`, which aggregates the values of many devices, accepts only reports and defines its own key and time.
   const hasTotal = rule.field('total').isGiven;
   const found = findDeviceSource(from.value);
   const [prefersTopic, setPrefersTopic] = useState(found === undefined);

@@ -1,3 +1,10 @@
+/**
+ * Works out, for the console's visual rule editor, where a rule's events come from and what its expressions can read.
+ *
+ * The *source* is the topic pattern in the rule's `from`, such as `/device/boiler/{device}/online`, and a *capture* is
+ * a named wildcard in it, such as `{device}`. An *offer* is a value that the editor suggests for an expression: a
+ * property that the product's model declares, a capture, a result of the rule's window, or a field of its alarm.
+ */
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { unitOf } from '../devices/model-values.js';
@@ -51,7 +58,8 @@ export function capturesOf(from: unknown): string[] {
 }
 
 /**
- * Returns the patterns whose captures the steps can use. A `total` generates its own events, which have no captures.
+ * Returns the patterns whose captures the steps can use. A rule with a `total`, which aggregates the values of many
+ * devices, generates its own events, and those have no captures.
  */
 export function eventPatternsOf(rule: YamlCursor): unknown {
   return rule.field('total').isGiven ? undefined : rule.field('from').value;

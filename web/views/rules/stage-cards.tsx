@@ -1,3 +1,12 @@
+/**
+ * The cards of a rule's stages in the composer, the console's visual rule editor. A *stage* is an optional processing
+ * step between the rule's source and its actions: `total` aggregates the values of many devices, `where` filters
+ * events, `window` collects them over time, `alarm` raises and clears an alarm, and `output` shapes and throttles the
+ * result.
+ *
+ * The composer generates checks for missing fields at the start of `where`. The Condition card shows and edits only the
+ * rest, the user's *own* condition.
+ */
 import type { VNode } from 'preact';
 import { valueAt } from '../../forms/yaml-edit.js';
 import { type ComposerState, useComposer } from './composer-context.js';
@@ -15,8 +24,9 @@ interface StageKind {
   readonly id: 'total' | 'where' | 'window' | 'alarm' | 'output';
   readonly title: string;
   readonly tone: 'warn' | 'bad' | 'info';
+  /** The top-level fields of the rule's YAML that belong to the stage. */
   readonly fields: readonly string[];
-  /** Set if the stage has state for each key. */
+  /** Set if the stage keeps separate state for each value of the rule's `each`, usually for each device. */
   readonly hasState?: true;
   readonly Form: () => VNode;
   /** Sets the initial fields of a new stage. If undefined, the stage can be added only in the YAML. */
@@ -180,7 +190,8 @@ function findCounts({ id, fields }: StageKind, { running }: ComposerState): Step
   const rule = new YamlCursor(value, () => undefined);
   if (!fields.some((name) => rule.field(name).isGiven)) return undefined;
   const counts = countStage(tally, id === 'window' && rule.field('alarm').isGiven ? 'windowOfAlarm' : id);
-  // Even without an explicit `to`, that step publishes each change of the alarm, so its samples show the changes.
+  // A rule without an explicit `to` action still reports a step `to`, which publishes each change of the alarm. The
+  // samples of that step therefore show the changes.
   const isAlarm = id === 'alarm' && valueAt(value, ['to']) === undefined;
   return isAlarm ? { ...counts, samples: countAction(tally, 'to').samples.map(toChange) } : counts;
 }

@@ -1,3 +1,12 @@
+/**
+ * The forms of a rule's stages in the composer, the console's visual rule editor. A *stage* is an optional processing
+ * step before the rule's actions: `total` aggregates the values of many devices, `window` collects events and computes
+ * aggregates such as an average, `alarm` raises and clears an alarm, and the output stage shapes and throttles the
+ * result.
+ *
+ * Each input is bound by its `of` prop to a `YamlCursor`, which reads and edits one field of the rule's YAML text. With
+ * `isKept`, an empty field stays in the YAML. `offers` are the values that expressions can read.
+ */
 import type { VNode } from 'preact';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { useComposer } from './composer-context.js';

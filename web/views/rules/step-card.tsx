@@ -25,7 +25,11 @@ interface StepCardProps {
 /** Matches the fields that contain nested steps. Those steps show their errors on their own cards. */
 const listField = /^(?:steps|parallel|else|on[_-]?failure)$/i;
 
-/** The card of one step: a one-line summary, its counts, its errors and, while it is open, its form. */
+/**
+ * The card with which the console's visual rule editor shows one part of a rule, such as its source, its alarm or an
+ * action. It has a one-line summary, the validation errors, and the live counts of the running rule with recent
+ * examples (`samples`). A click opens its form (`children`), and only one card is open at a time.
+ */
 export function StepCard({
   id,
   title,

@@ -1,3 +1,12 @@
+/**
+ * Turns the live activity of a running rule into the counts and examples that the console's rule editor shows on each
+ * card.
+ *
+ * Nodes report an outcome for each action, but only one outcome for each event, and none for the stages before the
+ * actions. The counts of a stage are therefore derived from the outcomes of the events: `filtered` (did not pass the
+ * condition), `held` (went into a window or an alarm), `late` (too old), `throttled` (dropped by the rate limit
+ * `every`), `failed`, or `out` (produced an output). `fired` is an output that a timer or a user caused.
+ */
 import type { RuleActivity } from '../../../src/features/rules/rule-view.js';
 
 /** A recent event or result of a step, shown as an example. */

@@ -14,6 +14,7 @@ import { countAction, type StepCounts } from './step-counts.js';
 interface StepListProps {
   /** Id of the list in the notation that nodes use, such as `steps.2.else`. */
   readonly id: string;
+  /** The field of the rule's YAML that has the list. */
   readonly of: YamlCursor;
   readonly label: string;
   /** Label of the button that adds a step. */
@@ -22,7 +23,11 @@ interface StepListProps {
   readonly isOffered?: boolean;
 }
 
-/** An editable list of steps, which can be added, removed, and reordered by buttons or by dragging. */
+/**
+ * One list of steps in the composer, the console's visual rule editor, such as a rule's `steps`, `parallel` or
+ * `escalate`. A step is an action, a delay, a condition or a group, and can contain further lists. Steps can be added,
+ * removed, and reordered by buttons or by dragging. Each change edits the rule's YAML text directly.
+ */
 export function StepList({ id, of, label, add, isOffered = true }: StepListProps): VNode | null {
   const composer = useComposer();
   const { open, setOpen, announce } = composer;
@@ -33,7 +38,8 @@ export function StepList({ id, of, label, add, isOffered = true }: StepListProps
   const move = (from: number, to: number, button: string): void => {
     if (to < 0 || to >= items.length || to === from) return;
     of.move(from, to);
-    // The `after` times of escalations must increase, so they stay in place while the steps move.
+    // An escalation is a step that runs when an alarm is still unacknowledged `after` some time. These times must
+    // increase, so they stay in place while the steps move.
     for (const [index, item] of id === 'escalate' ? items.entries() : []) {
       of.entry(index).field('after').set(item.field('after').value);
     }
@@ -79,6 +85,9 @@ interface MoveProps {
   readonly id: string;
   readonly index: number;
   readonly count: number;
+  /**
+   * Moves a step. `button` is appended to the step's new id to name the element that gets the focus, such as `' up'`.
+   */
   readonly move: (from: number, to: number, button: string) => void;
 }
 
@@ -103,6 +112,7 @@ function MoveButtons({ id, index, count, move }: MoveProps): VNode {
   );
 }
 
+/** The add button of a list, which expands into one button for each kind of step. */
 function Palette({ id, label, onChoose }: { id: string; label: string; onChoose: (kind: ActionKind) => void }): VNode {
   const [isOpen, setOpen] = useState(false);
   const choose = (kind: ActionKind): void => {

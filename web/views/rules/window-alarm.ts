@@ -1,9 +1,14 @@
+/**
+ * Keeps a rule's alarm meaningful when a user adds or removes a window in the console's visual rule editor. A window
+ * collects events and computes aggregates from them, and the alarm should then compare those. For example, adding a
+ * window rewrites `value.properties.co2 > 1000` to `average > 1000`, and removing it reverses that.
+ */
 import { presenceChecksOf, conditionToText, findCondition } from './conditions.js';
 import type { YamlCursor } from './yaml-cursor.js';
 
 /**
  * Adds a window to a rule. If the alarm compares a property with a limit, the window computes its average, and the
- * alarm is rewritten to compare that. Otherwise the window computes `defaultAggregate`.
+ * alarm is rewritten to compare that. Otherwise the window computes `defaultAggregate`, given as `[name, definition]`.
  */
 export function addWindow(rule: YamlCursor, defaultAggregate: readonly [string, unknown]): void {
   const limited = findCondition(rule.field('alarm').field('raise').text)?.clauses.find(
@@ -42,6 +47,11 @@ function conditionsOf(rule: YamlCursor): YamlCursor[] {
   return [alarm.field('raise'), alarm.field('clear'), ...severity.names.map((name) => severity.entry(name))];
 }
 
+/**
+ * Rewrites the fields that the alarm's simple conditions compare. `findNew` returns the replacement, or `undefined` to
+ * keep a field. All conditions except `raise` get checks that the field exists, because the rule's `where` has those
+ * for `raise`.
+ */
 function replaceFields(rule: YamlCursor, findNew: (field: string) => string | undefined): void {
   for (const [index, cursor] of conditionsOf(rule).entries()) {
     const condition = findCondition(cursor.text);

@@ -13,8 +13,12 @@ const ruleOrder =
   to command call http notify stream bridge set steps parallel escalate retry onFailure`.split(/\s+/);
 
 /**
- * A path into the YAML of a rule, with the value that it had at the last render. Methods such as `set` edit the text,
- * and do not update `value`: the next render creates new cursors.
+ * Points to one field in the YAML text of a rule. The forms of the console's visual rule editor read and edit the rule
+ * through cursors, so that the text is the only state. For example, `rule.field('alarm').field('for').set('5m')` edits
+ * that one field.
+ *
+ * A cursor has the value that its field had at the last render. Methods such as `set` edit the text, and do not update
+ * `value`: the next render creates new cursors.
  */
 export class YamlCursor {
   readonly path: Path;
@@ -75,6 +79,7 @@ export class YamlCursor {
     return this.names.filter((name) => !simple.has(toFieldName(name)));
   }
 
+  /** Writes the value to the text. `undefined` removes the field. */
   set(value: unknown): void {
     const at = this.path.length === 1 ? ruleOrder.indexOf(String(this.path[0])) : -1;
     this.#change((text) => setInYaml(text, this.path, value, at < 0 ? [] : ruleOrder.slice(at + 1)));

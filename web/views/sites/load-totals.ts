@@ -1,3 +1,9 @@
+/**
+ * Loads the Totals section of a site's page in the console. A *site* is the set of devices that share a label value,
+ * such as `site=north`. A *total* aggregates the stored readings of one property over the site's devices of one
+ * product, such as their mean temperature or the energy that they used. If a rule publishes totals for the site under a
+ * device name of its own, that device is queried too.
+ */
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { refToName } from '../../../src/features/devices/directory/device-name.js';
 import type { HistoryAggregate } from '../../../src/features/history/api.js';
@@ -11,6 +17,7 @@ import { type ChartKind, listSums, toChartKind } from './total-kinds.js';
 
 /** Parameters for loading the totals of a site. */
 export interface TotalsRequest extends TimeRange {
+  /** The label that selects the site's devices, as `name=value`. */
   readonly label: string;
   /** Products of the site's devices. */
   readonly used: readonly string[];
@@ -25,8 +32,10 @@ export interface Total {
   readonly key: string;
   readonly title: string;
   readonly unit: string | undefined;
+  /** The aggregates over the whole time range, for the table. */
   readonly values: Readonly<Partial<Record<HistoryAggregate, number>>>;
   readonly kind: ChartKind;
+  /** The period that one point of the chart covers, such as `15m`. */
   readonly every: string;
   readonly data: Lines;
 }
@@ -39,6 +48,10 @@ export interface Totals {
   readonly hasHistory: boolean;
 }
 
+/**
+ * A set of devices that is queried together: the site's devices of one product, or the device with the totals of a
+ * rule.
+ */
 interface Source {
   readonly title: string;
   /** A device name, used to look up the product model and the history. */
@@ -97,7 +110,7 @@ export async function loadTotals(request: TotalsRequest, products: readonly Prod
 
 /**
  * Chooses the period of each kind of chart. `increase` gets periods about ten times as long, because a meter may report
- * less than once per normal period.
+ * less than once per normal period. Before `hoursUntilMs`, the history has only hourly summaries.
  */
 function choosePeriods({ fromMs, toMs }: Span, hoursUntilMs: number): Readonly<Record<ChartKind, string>> {
   const every = choosePeriod({ fromMs, toMs }, hoursUntilMs);

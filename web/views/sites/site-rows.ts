@@ -1,3 +1,8 @@
+/**
+ * Groups devices and alarms into sites, for the console's Sites pages. A site is not stored anywhere: it is the set of
+ * devices that have the same value for a label, such as `site=north`. Throughout this file, `by` is the name of that
+ * label.
+ */
 import { findTenant, toClusterName, toOwnName } from '../../../src/base/tenant-names.js';
 import type { DeviceInfo, DeviceState } from '../../../src/features/devices/api.js';
 import { listOtherLabels } from '../../../src/features/devices/api/display-name.js';
@@ -56,8 +61,9 @@ export function toSiteRows(devices: readonly SiteDevice[], by: string): readonly
 }
 
 /**
- * Whether an alarm belongs to a site. A device's alarm belongs to the device's site. The alarm of a total has the site
- * as its key, or `LABEL/SITE` as its device.
+ * Whether an alarm belongs to a site. A device's alarm belongs to the device's site. A rule can also raise an alarm on
+ * a total over the site's devices. That alarm has no device and the site's name as its key, or has `LABEL/SITE` as its
+ * device.
  */
 export function isOfSite(
   { rule, key }: Pick<Alarm, 'rule' | 'key'>,

@@ -21,13 +21,19 @@ const kinds = [
   ['sumOfLast', 'Sum of the last values'],
   ['increase', 'Increase'],
 ] as const;
+/** The caption of each kind of chart. The period is appended, as in `The readings of each 15m`. */
 const notes = {
   mean: 'The readings of each',
   sumOfLast: 'Sum of all devices at the end of each',
   increase: 'Increase of all devices in each',
 };
 
-/** Shows the totals of a site for a time range, as a table and as charts. */
+/**
+ * The Totals section of a site's page, as a table and as charts. A site is the set of devices with the label `label`,
+ * such as `site=north`, and a total aggregates the stored readings of one property over them for a time range. `used`
+ * lists the products of these devices, and `totalDevice` is the device name under which a rule may publish further
+ * totals for the site.
+ */
 export function SiteTotals({
   products,
   ...site

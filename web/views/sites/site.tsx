@@ -28,7 +28,14 @@ interface SiteProps {
 const noProducts: readonly ProductModel[] = [];
 const cutText = `Alarms and products are those of the first ${numberToText(siteDevicesMax)} devices.`;
 
-/** The page of one site: the alarms, totals and devices for one label value, as far as the session may see them. */
+/**
+ * The console page of one site, which is the set of devices whose label `by` has the value `site`, such as
+ * `site=north`. It shows their alarms, the totals of their readings and the devices themselves, as far as the session
+ * may see them.
+ *
+ * Several tenants can use the same label. For an operator, `site` then has the tenant as a prefix, and the devices of
+ * other tenants are filtered out here.
+ */
 export function Site({ by, site, session }: SiteProps): VNode {
   const label = `${by}=${toOwnName(site)}`;
   const isOwn = ({ device }: SiteDevice): boolean => findTenant(device) === findTenant(site);

@@ -16,7 +16,11 @@ import { siteDevicesMax, useDevices } from './use-devices.js';
 
 const [rowsMax, namesMax] = [500, 100];
 
-/** The Sites page: the list of a label's values, or the site that the URL names. */
+/**
+ * The Sites page of the console. A site is the set of devices that have the same value for a label, such as
+ * `site=north`, and the user can choose which label (`by`) to group by. The page lists the sites with their device
+ * states and alarms, or shows the site that the URL names.
+ */
 export function Sites({ session }: ViewProps): VNode {
   const [by, site] = [parameter('by') || 'site', parameter('site')];
   return site === '' ? (
@@ -30,6 +34,7 @@ function AllSites({ session }: { session: SessionInfo }): VNode {
   return <Show of={useDevices()}>{(data) => <List {...data} session={session} />}</Show>;
 }
 
+/** The list of sites. `isCut` means that only the first `siteDevicesMax` devices were loaded. */
 function List({
   devices,
   isCut,

@@ -1,4 +1,12 @@
-/** How the values of many devices are aggregated into one chart. */
+/**
+ * Decides from a property's unit how the console's site page combines the readings of many devices. For example, power
+ * can be added up, but temperatures can only be averaged.
+ */
+
+/**
+ * How the values of many devices are aggregated in each period of a chart. `mean` averages the readings, `sumOfLast`
+ * adds up the last value of each device, and `increase` adds up how much their meters have advanced.
+ */
 export type ChartKind = 'mean' | 'sumOfLast' | 'increase';
 
 const energy = /^[kMG]?(?:Wh|varh|VAh|J)$/;

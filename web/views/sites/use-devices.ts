@@ -6,7 +6,10 @@ import type { SiteDevice } from './site-rows.js';
 /** Maximum number of devices that a site page loads. The page shows a notice if there are more. */
 export const siteDevicesMax = 10_000;
 
-/** Polls up to `siteDevicesMax` devices that the session may see, optionally only those with `label`. */
+/**
+ * Polls the devices that the console's Sites pages group by label. It loads up to `siteDevicesMax` of those that the
+ * session may see, and sets `isCut` if there are more. A `label` such as `site=north` limits them to one site.
+ */
 export function useDevices(label = ''): Loaded<{ readonly devices: readonly SiteDevice[]; readonly isCut: boolean }> {
   const load = async (): Promise<{ devices: readonly SiteDevice[]; isCut: boolean }> => {
     const devices: SiteDevice[] = [];
