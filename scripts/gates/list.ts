@@ -186,8 +186,8 @@ function listSlowGates(): Gate[] {
 }
 
 function groupOf(path: string): string {
-  // CI runs the slow tests of `state/`, and these are about it.
-  if (/^test\/testing\/scenarios\/(?:registry|sinks|placement|streams)\//.test(path)) return 'state';
+  // CI runs the slow tests of `state/`, and these are about stored state too.
+  if (/^test\/(?:testing\/scenarios\/(?:registry|sinks|placement|streams)|host\/secrets)\//.test(path)) return 'state';
   return /^test\/((?:features\/)?[^/]+)\//.exec(path)?.[1] ?? dirname(path);
 }
 
