@@ -34,6 +34,10 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSource): Prom
  * for each call, Node warns of a memory leak at the eleventh, and each further one takes longer to add.
  */
 export class AbortListener implements Live<AbortListener> {
+  /**
+   * `liveNext`, `livePrevious` and `isLive` are managed by the linked list of the signal's `SharedListener`. `isLive`
+   * is true while this listener is in that list.
+   */
   liveNext: AbortListener | undefined;
   livePrevious: AbortListener | undefined;
   isLive = false;

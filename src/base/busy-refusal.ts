@@ -1,6 +1,7 @@
 /**
- * Message of the error with which rules refuse an event when their tenant has used up its budget of steps. It is not
- * defined with that budget, because every program would then load the expression language.
+ * Message of the error with which the rule engine rejects an event when the rules of a tenant have used up their budget
+ * of evaluation steps. It is defined apart from that budget, so that code can recognize the error without loading the
+ * expression language.
  */
 import { ClusterError } from './errors.js';
 

@@ -1,6 +1,9 @@
 import { sliceToText, textInto } from './text.js';
 
-/** Largest buffer that code may retain for reuse. A link can be idle for days after one large value. */
+/**
+ * Largest buffer that code may retain for reuse. Otherwise a connection that is idle for days after one large value
+ * would hold that memory all the time.
+ */
 export const retainedBytesMax = 1_048_576;
 
 /**
@@ -56,13 +59,16 @@ export class ByteWriter {
     this.u32(value >>> 0);
   }
 
-  /** Writes an integer from 0 to 2^53 - 1 as LEB128. Throws `RangeError` for any other, because infinity would never end. */
+  /**
+   * Writes an integer from 0 to 2^53 - 1 as LEB128. Throws `RangeError` for any other number; for `Infinity` the
+   * encoding loop would never end.
+   */
   varint(value: number): void {
     if ((value & 0x7f) === value) this.u8(value);
     else this.#longVarint(value);
   }
 
-  /** Separate from `varint`, so that V8 can inline that. */
+  /** The multi-byte case. It is separate so that `varint` stays small enough for V8 to inline. */
   #longVarint(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) refuseVarint(value);
     this.#reserve(8);
@@ -280,7 +286,7 @@ export class ByteReader {
     return first < 0x80 ? first : this.#longVarint(first);
   }
 
-  /** Separate from `varint`, so that V8 can inline that. */
+  /** The multi-byte case. It is separate so that `varint` stays small enough for V8 to inline. */
   #longVarint(first: number): number {
     let value = first & 0x7f;
     let scale = 0x80;

@@ -1,7 +1,10 @@
 /** Milliseconds on a clock that never runs backwards; only differences have meaning, and only inside one process. */
 export type MonotonicMs = number & { readonly __unit: 'MonotonicMs' };
 
-/** Milliseconds since 1970 by the machine's clock, which may jump. For display and for epochs, never for measuring. */
+/**
+ * Milliseconds since 1970 by the machine's clock, which may jump. For display and for epochs (the numbers that order
+ * the restarts of a node), never for measuring durations.
+ */
 export type WallMs = number & { readonly __unit: 'WallMs' };
 
 /** Cancels one timer. Calling it twice, or after the timer fired, does nothing. */
@@ -12,13 +15,19 @@ export interface Clock {
   now(): MonotonicMs;
   /** The time of day, for display. It may jump. */
   wallMs(): WallMs;
-  /** @internal The machine's uncorrected time. Present if `wallMs` is the result of `machineToWallMs`. */
+  /**
+   * @internal The operating system's time of day. Present only if `wallMs` applies a correction to it, with
+   * `machineToWallMs`.
+   */
   machineMs?(): WallMs;
   /** @internal The total time for which the event loop has run code. If it is absent, code counts as taking no time. */
   busyMs?(): number;
   /** Calls `fire` once, at `at` or later, never inside this call. A pending timer MUST NOT keep a process alive by itself. */
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer;
-  /** Optional. Like `setTimer`, for a timer that serves many: `fire` does not inherit the asynchronous context of the caller, such as its deadline. */
+  /**
+   * Optional. Like `setTimer`, for a timer that is shared by many operations: `fire` does not inherit the asynchronous
+   * context of the caller, such as its deadline.
+   */
   setSharedTimer?(at: MonotonicMs, fire: () => void): CancelTimer;
   /**
    * @internal True if a timer that is no longer needed may stay set: it does not keep the process alive, and no test
@@ -30,16 +39,19 @@ export interface Clock {
    * the order of the calls. It cannot be cancelled.
    */
   afterTurn(run: () => void): void;
-  /** @internal Like `afterTurn`, but `run` may come in a microtask if nothing else waits for the end of the turn by then. It keeps its place in the order. */
+  /**
+   * @internal Like `afterTurn`, but `run` may be called earlier, in a microtask, if no other `afterTurn` callback is
+   * pending by then. Callbacks still run in the order in which they were scheduled.
+   */
   afterTurnOrSooner?(run: () => void): void;
   /**
-   * @internal Notifies a simulation that work is due at `wallMs`, and that a timer polls for it every `pollIntervalMs`. The
-   * simulation does not skip that time.
+   * @internal A simulation can fast-forward the time of day over idle periods. This notifies it that work is due at
+   * `wallMs`, and that a timer polls for the work every `pollIntervalMs`, so that it does not skip past that time.
    */
   expect?(wallMs: number, pollIntervalMs: number): void;
   /**
-   * @internal In a simulation: the same clock for long timers that may ignore skipped time. Any other long timer
-   * prevents skipping.
+   * @internal In a simulation: a view of this clock whose long timers do not stop the simulation from fast-forwarding
+   * over idle periods. A long timer that is set on the clock itself does.
    */
   readonly background?: Clock;
 }

@@ -21,8 +21,9 @@ export function closeOnUnsubscribe<Items extends AsyncIterable<unknown>>(items: 
 }
 
 /**
- * Like `closeOnUnsubscribe`, for a generator, whose own `return()` waits for the next item. `closed` is cancelled
- * first, and the generator MUST then end its wait.
+ * Creates an async generator that can be closed while it waits for an item, and applies `closeOnUnsubscribe` to it. A
+ * generator's native `return()` waits for the next item, so this one first cancels `closed`, on which the generator
+ * MUST stop waiting.
  */
 export function closableGenerator<Item, End>(
   generate: (closed: CancelToken) => AsyncGenerator<Item, End>,

@@ -76,8 +76,8 @@ export function countCheckedMaps(): number {
 }
 
 /**
- * Called with the name and the ordinal of a field if the name's length or the ordinal exceeds 1,024. It throws if its
- * codec cannot carry the field.
+ * Lets a codec enforce its limits on objects. It is called with a field's name and 1-based position if the name is
+ * longer than 1,024 characters or the position exceeds 1,024, and throws if the codec cannot encode the field.
  */
 export type CheckWide = (name: string, count: number) => void;
 
@@ -95,6 +95,7 @@ export function isData(value: unknown, depth: number, checkWide?: CheckWide): bo
 
 function isDataObject(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
   if (Array.isArray(value)) {
+    // The decoder tags long arrays of numbers, and those have a faster check.
     if (isNumberList(value)) return true;
     for (let index = 0; index < value.length; index += 1) if (!isData(value[index], depth, checkWide)) return false;
     return true;

@@ -61,7 +61,7 @@ export interface ErrorFrame {
   readonly data: Uint8Array;
   /** The name of the peer, used if the body names no node. */
   readonly node: string;
-  /** Whether a handler was entered. */
+  /** Whether the peer had started the request's handler, so that the request may have had effects. */
   readonly ran: boolean;
   /** The code to use if the body has none that this build knows. */
   readonly code: ErrorCode;
@@ -134,6 +134,7 @@ function readCauses(first: unknown, exposeStacks: boolean): readonly Cause[] {
 /** Rebuilds the chain of causes as plain errors. Returns the outermost. */
 function buildCauses(body: Readonly<Record<string, unknown>>): Error | undefined {
   const listed: readonly unknown[] = Array.isArray(body['causes']) ? body['causes'].slice(0, causesMax) : [];
+  // The stack of the remote error itself becomes the first cause, because the rebuilt error has a local stack.
   const own = typeof body['stack'] === 'string' ? [{ name: 'RemoteError', message: '', stack: body['stack'] }] : [];
   return [...own, ...listed].toReversed().reduce<Error | undefined>((inner, item) => {
     const part = isRecord(item) ? item : {};

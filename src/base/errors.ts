@@ -199,6 +199,7 @@ export function mayHaveRun(failure: ErrorCode | ClusterError): boolean {
   return failure.ran ?? mayHaveRunCodes.has(failure.code);
 }
 
+/** Codes after which the work may have had effects. With any other code, the work is taken not to have started. */
 const mayHaveRunCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'link-lost',
   'deadline-exceeded',

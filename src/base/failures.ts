@@ -1,6 +1,11 @@
 import { isErrorCode, mayHaveRun, readField } from './errors.js';
 
-/** Any work may be retried after `not-executed`, only idempotent work after `unknown`, and none after `final`. */
+/**
+ * How a failure may be retried:
+ * - `not-executed`: the work never started, so any work may be retried.
+ * - `unknown`: the work may have run, so only idempotent work may be retried.
+ * - `final`: a retry would not help.
+ */
 export type FailureClass = 'not-executed' | 'unknown' | 'final';
 
 const failoverCodes: ReadonlySet<unknown> = new Set(['unavailable', 'not-executed', 'no-responders', 'link-lost']);
@@ -18,8 +23,8 @@ export function isOverload(error: unknown): boolean {
 }
 
 /**
- * True if the same request may succeed later. `stopped` counts only if it comes from the called node, and not from this
- * one.
+ * True if the same request may succeed later. `stopped` counts only if a remote node has stopped (the error then has a
+ * `node` field), and not if this node has.
  */
 export function isTransient(error: unknown): boolean {
   const code = readField(error, 'code');
@@ -33,8 +38,8 @@ export function isBadMessage(error: unknown): boolean {
 }
 
 /**
- * Classifies an error for retries. `ran` takes precedence over the code, because a handler may fail with any code after
- * it has changed something.
+ * Classifies an error for retries. The error's `ran` flag, which says whether a handler was entered, takes precedence
+ * over the code, because a handler may fail with any code after it has changed something.
  */
 export function classifyFailure(error: unknown): FailureClass {
   const code = String(readField(error, 'code'));

@@ -50,6 +50,7 @@ export function logHandlerBug(logger: Logger, fields: LogFields, error: unknown)
  */
 export class StackLimit {
   readonly #clock: Pick<Clock, 'now'>;
+  /** Allows each distinct stack once per period, and remembers up to 256 of them. */
   readonly #each = new KeyLimit(periodMs, 256);
   readonly #all = new WindowLimit(stacksMax, periodMs);
 
@@ -100,8 +101,8 @@ export function toFrames(stack: string): string[] {
 }
 
 /**
- * Returns the error that a handler threw, which the bus wraps. An error with `node` is the response to a call, and
- * stays wrapped because its cause is only a copy.
+ * Returns the original error of a local handler, which the event bus wraps in a `handler-failed` error. An error with a
+ * `node` field came from another node, and stays wrapped because its cause is only a reconstruction.
  */
 function unwrap(error: unknown): unknown {
   const isWrapped = readField(error, 'code') === 'handler-failed' && readField(error, 'node') === undefined;
@@ -117,6 +118,7 @@ function isDeliberate(error: unknown): boolean {
   return name === 'ClusterError' || name === 'AbortError' || Array.isArray(readField(error, 'issues'));
 }
 
+/** Formats an error and its chain of causes as one stack trace. */
 function toStack(first: Error): string {
   const parts: string[] = [];
   for (let error: unknown = first; isError(error) && parts.length < errorsMax; error = readField(error, 'cause')) {

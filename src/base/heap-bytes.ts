@@ -1,11 +1,15 @@
 /**
  * Estimates how much heap a value takes, so that queues and caches can be limited by memory and not only by their
  * number of items.
+ *
+ * There are two traversals: `walk` for immutable data, and `addLive` for values that the user's program owns, which may
+ * change, contain cycles or have getters. The literal numbers in both approximate V8's sizes in bytes: an overhead per
+ * object, field or string, 8 per reference, and 2 per character.
  */
 import { isNumberList } from './collections/number-list.js';
 import { isMap, isPlainObject, isSet } from './data.js';
 
-/** Cache of the sizes of large values. All rules of a tenant get the same value, and must not each traverse it. */
+/** Cache of the sizes of large values. One event is passed to many rules, which would otherwise each traverse it. */
 const sizeCache = new WeakMap<object, number>();
 
 /**
@@ -61,7 +65,9 @@ type Fields = Readonly<Record<string, unknown>>;
 
 interface LiveSum {
   bytes: number;
+  /** The traversal stops once `bytes` exceeds this. */
   readonly most: number;
+  /** Whether the contents of byte arrays are included. */
   readonly countsBytes: boolean;
   /** The ancestors of the current object, by depth. */
   readonly path: object[];
@@ -74,6 +80,7 @@ function addLive(value: unknown, depth: number, sum: LiveSum): void {
   }
   sum.bytes += 72;
   const { path } = sum;
+  // Stop at a cycle, where the object is its own ancestor.
   for (let at = 0; at < depth; at += 1) if (path[at] === value) return;
   if (depth > depthMax) return;
   path[depth] = value;

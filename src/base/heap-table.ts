@@ -7,7 +7,10 @@
  */
 import { payloadBytesMax } from './limits.js';
 
-/** One row of `heapTable`. */
+/**
+ * One row of `heapTable`. Its limit is `share` times the heap limit, clamped between `bytesMin` and `bytesMax`. The
+ * groups are explained in the table.
+ */
 export type HeapRow = { readonly share: number; readonly bytesMin?: number; readonly bytesMax?: number } & (
   | { readonly group: 'resident' | 'burst' | 'each' | 'value' | 'outside' }
   /** The row is a part of another row, and so adds nothing to a sum. */
@@ -26,29 +29,34 @@ export const heapTable = {
   // Half of the total, because the rule's old version runs meanwhile.
   oneCompiledRule: { share: 1 / 8, within: 'compiledRules' },
   compiledRulesOfTenant: { share: 1 / 16, within: 'compiledRules' },
+  // Cached device attributes, which rules read.
   deviceFacts: { share: 1 / 16, group: 'resident' },
 
   // Burst: exists once per node, and empties when the work is done.
   openRequests: { share: 1 / 4, group: 'burst' },
   openRequestsOfOwner: { share: 1 / 8, within: 'openRequests' },
+  // Handlers that are still running although their callers no longer wait.
   lateHandlers: { share: 1 / 4, group: 'burst' },
   lateHandlersOfOwner: { share: 1 / 8, within: 'lateHandlers' },
+  // Large events that arrive from edges, which are nodes at other sites that send to this cluster.
   longEventsOfEdges: { share: 1 / 4, group: 'burst' },
   allRuleEvents: { share: 1 / 4, bytesMin: 64 * mebibyte, group: 'burst' },
   // Half of the total, so that one full queue leaves capacity for the others.
   ruleEvents: { share: 1 / 8, bytesMin: 32 * mebibyte, within: 'allRuleEvents' },
   ruleChecks: { share: 1 / 8, group: 'burst' },
   deviceUpdates: { share: 1 / 8, group: 'burst' },
+  // Results of queries for the stored readings of devices.
   historyAnswers: { share: 1 / 8, group: 'burst' },
   streamReaders: { share: 1 / 8, group: 'burst' },
 
   // Each: exists once per history, rule, consumer, edge or tenant, so the sum depends on the installation.
   historyNames: { share: 1 / 8, bytesMin: 8 * mebibyte, bytesMax: 1024 * mebibyte, group: 'each' },
-  // Used twice during a flush.
+  // Unflushed readings can take twice this limit while a flush is in progress.
   historyUnflushed: { share: 1 / 16, bytesMin: 4 * mebibyte, bytesMax: 256 * mebibyte, group: 'each' },
-  // Used once each for keys, outputs, latest values and a page of alarms.
+  // Applies separately to a rule's decoded keys, outputs, latest values and one page of alarms.
   ruleDecoded: { share: 1 / 32, group: 'each' },
   ruleTotal: { share: 1 / 16, group: 'each' },
+  // One dry run of a rule.
   ruleTrial: { share: 1 / 32, group: 'each' },
   consumerHandlers: { share: 1 / 8, bytesMin: 32 * mebibyte, group: 'each' },
   edgePositions: { share: 1 / 16, group: 'each' },
@@ -84,13 +92,13 @@ export const nearShare = 0.7;
 /** Heap usage above which new work of all owners is refused. */
 export const fullShare = 0.85;
 /**
- * Heap usage above which there is no time to see whether refusals are enough, because V8 collects about halfway to the
- * limit.
+ * Heap usage above which the guard cannot wait to see whether refusing work is enough. V8 runs its next full collection
+ * only about halfway between the current usage and the limit.
  */
 export const urgentShare = 0.9;
 /**
- * Heap usage above which even a strict session drops a message whose publisher can no longer be refused. A crash of the
- * process would lose more.
+ * Heap usage above which even a strict MQTT session, which otherwise never drops messages, drops one that can no longer
+ * be rejected to its publisher. A crash of the process would lose more.
  */
 export const lastShare = 0.95;
 /** The smallest significant change of the heap usage. A smaller one may be garbage. */

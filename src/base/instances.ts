@@ -6,14 +6,16 @@ const dataTags: ReadonlySet<string> = new Set(['Map', 'Set', 'Date', 'ArrayBuffe
 const boxedTags: ReadonlySet<string> = new Set(['Number', 'String', 'Boolean']);
 
 /**
- * A `Replacer` that returns the result of `toJSON`, or else the fields of an instance. It refuses an object whose content is not in its fields,
- * such as a promise, which JSON would silently turn into `{}`.
+ * Converts one object, as the `Replacer` callback with which data.ts copies a value. Returns the result of `toJSON`, or
+ * else the fields of an instance. Returns `notData` for an object whose content is not in its fields, such as a
+ * promise, which JSON would silently turn into `{}`.
  */
 export function instanceToData(value: object): unknown {
+  // Plain objects and built-in classes that codecs can carry need no conversion.
   if (isPlainObject(value) ? !hasEnumerableToJson(value) : isBuiltInData(value)) return value;
   if (!hasToJson(value)) return toFieldsOrRefuse(value);
   const json = value.toJSON('');
-  // `{ ...this }` also copies the methods that are arrow functions.
+  // A `toJSON` that returns `this` or `{ ...this }` also exposes methods that are arrow functions, so remove those.
   return typeof json === 'object' && json !== null && (json === value || isPlainObject(json)) ? toFields(json) : json;
 }
 
@@ -42,6 +44,7 @@ function toFieldsOrRefuse(value: object): unknown {
   const tag = tagOf(value);
   if (boxedTags.has(tag)) return value.valueOf();
   const isPending = typeof Reflect.get(value, 'then') === 'function' || Symbol.asyncIterator in value;
+  // Errors and built-in objects without enumerable fields, such as a RegExp, hold their content in internal state.
   const isOpaque = tag === 'Error' || (tag !== 'Object' && Object.keys(value).length === 0);
   return isPending || isOpaque ? notData : toFields(value);
 }

@@ -52,6 +52,7 @@ export function findIp(host: string): bigint | undefined {
 }
 
 function findIpv6(host: string): bigint | undefined {
+  // `::` stands for one or more groups of zeros, and may occur only once.
   const [head = [], tail, more] = host.split('::').map((part) => (part === '' ? [] : part.split(':')));
   const zeros = tail === undefined ? 0 : Math.max(1, 8 - head.length - tail.length);
   const groups = [...head, ...Array.from({ length: zeros }, () => '0'), ...(tail ?? [])];

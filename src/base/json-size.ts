@@ -40,6 +40,7 @@ export function findJsonHeapBytes(json: string | Uint8Array): number {
  * count.
  */
 export function hasHeavierParts(text: string, bytesMax: number): boolean {
+  // No character costs more than 64 bytes, so a short string needs no scan.
   return text.length * 64 > bytesMax && finishNow(weighInSlices(text, bytesMax));
 }
 
@@ -55,6 +56,10 @@ export function* weighInSlices(text: string, bytesMax: number): Sliced<boolean> 
 
 const chunkLength = 262_144;
 
+/**
+ * Advances `scan` to `end`, and subtracts estimated heap bytes from the budget `scan.left`: 64 per object or array, 16
+ * per further item, and 48 per field.
+ */
 function weighChunk(text: string, scan: { at: number; isInText: boolean; left: number }, end: number): void {
   let { at, isInText, left } = scan;
   for (; at < end; at += 1) {

@@ -41,7 +41,10 @@ export const payloadBytesMax = 67_108_864;
 /** Largest encoded event, request or response. The rest of a payload is reserved for the data that accompanies it. */
 export const eventBytesMax: number = payloadBytesMax - 4_194_304;
 
-/** Maximum number of groups on one node that can receive the same event or request. Further groups get nothing. */
+/**
+ * Maximum number of subscription groups on one node that can receive the same event or request. Further groups get
+ * nothing.
+ */
 export const groupsWonMax = 4096;
 
 /** Longest lifetime of an event and longest wait for a response: the limit of one Node timer, almost 25 days. */
@@ -50,7 +53,7 @@ export const waitMaxMs = 0x7fff_ffff;
 /** Largest metadata of a member. Gossip carries only its hash. */
 export const memberMetadataBytesMax = 65_536;
 
-/** Largest message of a program in gossip: two fit into a datagram. */
+/** Largest user message that gossip can spread. Two fit into a datagram. */
 export const spreadBytesMax = 512;
 /** Longest topic of a program's message in gossip. */
 export const spreadTopicBytesMax = 64;
@@ -58,7 +61,7 @@ export const spreadTopicBytesMax = 64;
 /** Largest gossip datagram: an Ethernet frame without IPv6 and UDP headers, and with some space for tunnels. */
 export const datagramBytesMax = 1400;
 
-/** The version byte that begins every datagram, hello and batch of this build. */
+/** The version byte that begins every datagram, handshake message and event batch of this build. */
 export const wireVersion = 1;
 /** The lowest wire version that this build understands. */
 export const wireVersionMin = 1;

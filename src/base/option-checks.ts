@@ -94,8 +94,7 @@ export function findStringMapError(option: string, strings: unknown): ClusterErr
 }
 
 /**
- * Creates the error for an invalid option. The message has the advice `advice`, such as "give a function", and the given
- * value.
+ * Creates the error for an invalid option. The message has `advice`, such as "give a function", and the actual value.
  */
 export function optionError(option: string, advice: string, value: unknown): ClusterError {
   return new ClusterError('invalid-options', `${option}: ${advice}, not ${describeGiven(value)}`);

@@ -19,8 +19,9 @@ export function parseJson(given: string, depthMax = 1000): unknown {
 }
 
 /**
- * Parses JSON without rounding integers: an integer above 2^53 becomes a string. `isQuoted` selects which integers do.
- * Throws a `SyntaxError` for invalid JSON, and a `RangeError` for nesting deeper than `depthMax`.
+ * Parses JSON without rounding integers: an integer above 2^53 becomes a string. `isQuoted` receives the source text of
+ * each number, and decides whether it becomes a string. Throws a `SyntaxError` for invalid JSON, and a `RangeError` for
+ * nesting deeper than `depthMax`.
  */
 export function parseExactJson(
   text: string,
@@ -54,6 +55,7 @@ export function hasLargeNumber(value: unknown, depthLeft: number): boolean {
   if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
   if (!isContainer(value)) return false;
   if (depthLeft === 0) throw new RangeError('the JSON is nested too deeply');
+  // Do not return at the first match, because the depth of the whole value must be checked.
   let isFound = false;
   if (Array.isArray(value)) {
     for (const item of value) if (hasLargeNumber(item, depthLeft - 1)) isFound = true;

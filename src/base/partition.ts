@@ -36,8 +36,8 @@ export function findKeyPartition(key: string, count: number): number {
 }
 
 /**
- * Returns the index of the partition that a normalized topic belongs to. The root of a tenant does not count towards
- * `keyLevels`, because the tenant does not see it.
+ * Returns the index of the partition that a normalized topic belongs to. The two levels of a tenant's prefix,
+ * `/$tenant/<name>`, do not count towards `keyLevels`, because the tenant does not see them.
  */
 export function findTopicPartition(
   topic: string,

@@ -18,6 +18,8 @@ export function setJsonEncoder(prototype: object, encode: Encode): void {
 export function stringify(value: unknown): string {
   if (encoders.size === 0) return JSON.stringify(value);
   return JSON.stringify(value, function replace(this: Readonly<Record<string, unknown>>, key, one: unknown) {
+    // `this[key]` is the value before its `toJSON` ran, and the argument is the value after. Either may have an
+    // encoder.
     const encoded = findEncoded(this[key], stringify) ?? findEncoded(one, stringify);
     return encoded === undefined ? one : JSON.parse(encoded);
   });

@@ -1,4 +1,4 @@
-/** Information about a process and its machine, as the directory fills it in. */
+/** Information about a node's process and the machine on which it runs. */
 export interface ProcessFacts {
   readonly hostName: string;
   /** IP addresses of the machine. */

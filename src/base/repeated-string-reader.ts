@@ -19,6 +19,7 @@ export class RepeatedStringReader {
 
   #isAt(bytes: Uint8Array, offset: number): boolean {
     const last = this.#last;
+    // Only a string below 128 bytes has a one-byte length prefix.
     if (last.length >= 0x80 || bytes[offset] !== last.length) return false;
     for (let index = 0; index < last.length; index += 1) {
       const unit = last.charCodeAt(index);

@@ -54,6 +54,8 @@ export function* parseJsonInSlices(text: string, chunkLength = 65_536, see?: Chu
       addRest(open, text.slice(open.from, at));
       open.from = at;
       yield;
+      // A closing bracket. A long container is parsed now and added to its parent; a short one is left for its parent's
+      // chunk.
     } else {
       const outer = ancestors.pop();
       const value = closeContainer(text, open, at, outer === undefined ? -1 : chunkLength);
@@ -117,6 +119,7 @@ function* findNestedError(value: object, depth: number, isFull: IsFull): Sliced<
 function* quoteLongIntegers(json: string, chunkLength: number, isQuoted: (word: string) => boolean): Sliced<string> {
   const isFull = countSteps(chunkLength / 4);
   let [quoted, from, isInString] = ['', 0, false];
+  // Matches escapes, quotes, and tokens of at least 16 characters, which is the length of 2^53.
   for (const { 0: token, index } of json.matchAll(/\\[^]|"|[\w.+-]{16,}/g)) {
     if (token === '"') isInString = !isInString;
     else if (!isInString && isQuoted(token)) {
@@ -201,6 +204,7 @@ function addLongMember(text: string, open: OpenContainer, start: number, member:
 }
 
 function setField(object: Record<string, unknown>, name: string, value: unknown): void {
+  // Like `JSON.parse`, make `__proto__` an own field. An assignment would change the prototype.
   if (name !== '__proto__') object[name] = value;
   else Object.defineProperty(object, name, { value, writable: true, enumerable: true, configurable: true });
 }

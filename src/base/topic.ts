@@ -263,6 +263,7 @@ function scanCaptures({ segments, captures }: TopicPattern, topic: string): Reco
     if (end < 0) return {};
     const capture = next < captures.length ? captures[next] : undefined;
     if (capture?.index === index) {
+      // An assignment to `__proto__` would set the prototype. The slow path creates an own field.
       if (capture.name === '__proto__') return undefined;
       found[capture.name] = topic.slice(start, end);
       next += 1;
@@ -286,6 +287,7 @@ function findSegmentEnd(topic: string, start: number, segment: string): number {
   return isAny || end - start === segment.length ? end : -1;
 }
 
+/** General path of `readCaptures`, for patterns with `**` before their last segment. */
 function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<string, string>> {
   const segments = topicToSegments(topic);
   // The backtracking search is slowest when it fails, so check for a match first.
@@ -359,6 +361,9 @@ function isDoubleStar(segment: string, index: number, all: readonly string[]): b
 
 const plainSegment = /^[\w.:$%-]+$/;
 
+/**
+ * Returns the alternatives of one segment, with wildcards in normal form. A `{name}` is added to `context.captures`.
+ */
 function parseSegment(segment: string, context: SegmentContext): readonly string[] {
   const { index, last, captures, fail } = context;
   if (plainSegment.test(segment)) return [segment];

@@ -37,6 +37,7 @@ export const commonFlags = {
 export async function loadCommands(): Promise<readonly (Command | CommandGroup)[]> {
   const entries: readonly Entry[] = [...(await loadOperations()), ...ownCommands];
   return entries.flatMap((entry) =>
+    // An operation without a `cli` declaration has no command.
     entry.kind === 'operation' ? ((entry.cli && toCommand(entry, entry.cli)) ?? []) : entry,
   );
 }
@@ -49,6 +50,8 @@ export function addCommands(
 ): void {
   const groups = new Map([['', program]]);
   for (const [entry, heading] of sortIntoSections(commandSections, entries, ({ usage }) => usage.split(' ')[0])) {
+    // Splits a usage such as `rule try <file>` into its group, `rule`, and the command with its arguments. The group of
+    // a top-level command is ''.
     const [, before = '', own = ''] = /^(?:([a-z ]+) )?([a-z]+(?: [<[].*)?)$/.exec(entry.usage) ?? [];
     const parser = must(groups.get(before), `a group before ${entry.usage}`).command(own).description(entry.summary);
     if (before === '' && heading !== undefined) parser.helpGroup(heading);
@@ -69,8 +72,10 @@ function toCommand(operation: Operation, cli: PlainCommand): Command {
     summary: cli.summary ?? operation.summary,
     flags: cli.flags ?? fields(Object.fromEntries(withFlag)),
     run: async (work, input) => {
+      // The command line acts as no particular account, and is not limited to certain devices.
       const caller = { name: undefined, deviceScope: undefined };
       const sent = await (cli.send === undefined ? operation.send(input, caller) : cli.send(input, work));
+      // `cli.show` formats the whole response itself. Otherwise each row is printed; `follow` reads a streaming method.
       if (cli.show !== undefined) return cli.show(work, await work.call(wire, sent), input);
       let isEmpty = true;
       for await (const row of wire.method.kind === 'stream'
@@ -110,7 +115,7 @@ function addCommand(parser: Parser, command: Command, context: CommandContext): 
   });
 }
 
-/** What the help adds to a duration flag, by the unit that a number without a unit has. */
+/** Text that the help appends to a duration flag, by how the flag interprets a bare number, which has no unit. */
 const bareUnits = { ms: '; a bare number counts milliseconds', s: '; a bare number counts seconds', refused: '' };
 
 function toOption(field: Field): Option {

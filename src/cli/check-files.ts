@@ -54,6 +54,7 @@ export async function checkFile(
     };
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error;
+    // The shared validation code begins its message with a line that only makes sense for `scalebus apply`.
     const lines = withoutCode(error.message)
       .replace(/^nothing was changed:\n/, '')
       .split('\n');
@@ -92,6 +93,7 @@ async function checkConfig(file: string, extensions: NodeExtensions): Promise<re
   }
   if (products.length > 0) await readProductFiles(products);
   if (profiles.length > 0) await loadDeviceProtocol(profiles);
+  // Rules may use steps from the config's `load` modules, which are never run here unless `--load` names them.
   const isLoaded = load.length === 0 || Object.keys({ ...extensions.steps, ...extensions.functions }).length > 0;
   const ruleWarnings = isLoaded ? await checkRuleFiles(rules, extensions) : [];
   const unchecked = isLoaded || rules.length === 0 ? [] : ['its rules are not checked; give its modules with --load'];
@@ -127,6 +129,10 @@ function pemsOf(tls: unknown): readonly unknown[] {
   return pemFields.map((name) => readField(tls, name));
 }
 
+/**
+ * True for a path that does not exist. Inline PEM text is not a path, and `standIn` replaces a variable that was not
+ * read.
+ */
 function isMissing(path: unknown): boolean {
   return typeof path === 'string' && !isPem(path) && !path.includes(standIn) && !existsSync(path);
 }
@@ -134,6 +140,8 @@ function isMissing(path: unknown): boolean {
 async function checkResources(file: string, extensions: NodeExtensions): Promise<readonly string[]> {
   const warnings: string[] = [];
   const kinds = await loadDocumentKinds();
+  // Each draft is one parsed resource with its place in the file. A check needs no digests, so the hash function is a
+  // stub.
   const { drafts, faults } = await readSources(await readResourceFiles([file], undefined), () => '');
   for (const draft of drafts.values()) {
     const document = openDocument(draft.resource);
@@ -165,6 +173,7 @@ async function findType(file: string): Promise<FileType> {
   }
   const first = documents.find(({ isEmpty }) => !isEmpty)?.values().value;
   const keys = isRecord(first) ? Object.keys(first) : [];
+  // A miscapitalized `Kind` is checked as a resource, so that the error points at it.
   if (!keys.includes('kind') && keys.some((key) => key.toLowerCase() === 'kind')) return 'resources';
   // A product file may take its name from the file, which a resource may not.
   if (keys.includes('kind')) {

@@ -38,8 +38,8 @@ export interface CommonFlags {
 }
 
 /**
- * Creates the object that a command receives when it runs, called `work`: its output, and its access to the cluster.
- * `typed` has the flags in the order in which the user gave them.
+ * Creates the runtime object that a command receives: its output, and its access to the cluster. `typed` has the flags
+ * in the order in which the user gave them. The option `outlastsInterrupt` makes a request continue after Ctrl-C.
  *
  * A command reaches the cluster in one of two ways. It connects directly to a node as a *guest*, a program that has a
  * link but is not a member. Or, with a *login* from `scalebus login` or a token, it sends HTTP requests to the
@@ -120,10 +120,13 @@ function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
   const nodesOf = async ({ name }: BuiltInService): Promise<readonly string[]> =>
     (await guest.instances(name)).map(({ node }) => node).toSorted();
   const findService = async (service: BuiltInService): Promise<CommandCallOptions> => {
+    // `absent` says how long to wait for an optional service, and which error to throw then. A service without it runs
+    // on every node.
     const [{ absent }, node] = [service, guest.host.name];
     if (absent === undefined) return { node };
     for (let waitedMs = 0; ; waitedMs += 100) {
       const nodes = await nodesOf(service);
+      // Prefer the connected node. Empty options let any node with the service take the call.
       if (nodes.length > 0) return nodes.includes(node) ? { node } : {};
       if (waitedMs >= (absent.waitMs ?? 0)) throw new ClusterError(absent.code, absent.text);
       await pause(100);
@@ -145,6 +148,7 @@ function withGuest(work: NodeCommandRuntime, guest: GuestNode): object {
     call: async (wire: Wire, input: unknown, options?: CommandCallOptions) => {
       const { service, name } = wire;
       const defaultTarget = await locate(service);
+      // `findAble` lists the nodes that support this particular input, if the method has such a restriction.
       const capable = await wire.findAble?.(input, () => guest.instances(service.name));
       const node = capable?.find((one) => one === defaultTarget.node) ?? capable?.[0];
       const target = node === undefined ? defaultTarget : { node };

@@ -53,6 +53,7 @@ export function createProgram(terminal: Terminal, connect: CommandContext['conne
       } catch (error) {
         if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.done : exitCodes.usage;
         if (terminal.signal.aborted) return exitCodes.interrupted;
+        // A command that throws `CommandFailure` has already printed its error.
         if (error instanceof CommandFailure) return error.exitCode;
         terminal.note(describeError(error, args.includes('--json')));
         return exitCodeOf(error);

@@ -1,6 +1,7 @@
 /**
- * The options that `scalebus node` takes besides those of `createNode`, and the config file syntax of the options that
- * are not plain data in a program.
+ * Declares the options that `scalebus node` takes besides those of `createNode`, and the config file syntax of the
+ * options that are not plain data in a program. Each declaration gives the type, flag, environment variable and help
+ * text (`about`). `having` adds such traits to an existing field, and `converted` transforms the parsed value.
  */
 import { keyField } from '../cluster/access/node-key.js';
 import { lan, local, wan } from '../cluster/membership/node-profiles.js';
@@ -131,6 +132,8 @@ export const commandFields = fields({
   /** The device protocols of the broker: built-in names such as `tasmota`, or paths of profiles and modules. */
   devices: list(
     converted(text(), (content, reading) => {
+      // A value with a dot or a slash is a path, which is resolved against the config file. Any other is a built-in
+      // name.
       const given = findFileName(reading) ?? content;
       return /[./\\]/.test(given) ? (reading.options.toPath?.(given) ?? given) : given;
     }),
@@ -162,6 +165,7 @@ export const commandFields = fields({
   }),
 });
 
+/** A voter is a node that stores the embedded registry by Raft. `true` and `self` both make this node the only one. */
 const self = converted(choice(['self', true]), () => 'self' as const);
 const voters = either([self, writtenVoters], { expected: 'true, or a list such as [a:7700, b:7700, c:7700]' });
 

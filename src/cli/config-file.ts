@@ -32,6 +32,7 @@ export function readConfigFile(
   const toPath = (path: string): string => resolve(dirname(file), path);
   const readFile = (path: string): string => readText(toPath(path));
   const files = new Map<string, string>();
+  // Read the files that the YAML includes with a `!file` tag.
   for (const { name, ...place } of document.namedFiles()) {
     try {
       files.set(name, readFile(name));
@@ -39,10 +40,13 @@ export function readConfigFile(
       throw refusal(file, [{ ...place, message: errorText(cause) }], cause);
     }
   }
+  // `typed` has the source text of scalars, as the user wrote them before YAML converted them.
   const { value, typed } = document.values((name) => files.get(name));
   const readOptions = {
     from: 'file',
     withoutDefaults: true,
+    // Errors do not quote a string in the wrong place, which may be a secret. An ambiguous number such as `20.000` is
+    // rejected.
     hidesTexts: true,
     refusesGrouping: true,
     typed,

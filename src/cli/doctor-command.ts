@@ -60,6 +60,7 @@ async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerato
   yield describeVersion();
   yield* judgeMachine(await readMachineInfo());
   if (data !== undefined) yield* await checkDataDirectory(data);
+  // Each process listens on its own port, counted up from the configured one. Port 0 means any free port.
   const length = listen?.port === 0 ? 1 : countProcesses(processes);
   const links = listen === undefined ? [] : Array.from({ length }, (_, at) => ({ ...listen, port: listen.port + at }));
   const running = await findOwnNode(deps, listen, config.node.name);
@@ -92,6 +93,10 @@ function checkOwnName(deps: NetworkDeps, node: NodeConfig['node']): ReturnType<t
   return checkAdvertised(deps.resolver, { advertise, host, machineHosts: readProcessInfo(host).addresses });
 }
 
+/**
+ * Checks that the seeds or the console can be reached. `unstarted` has this node's own addresses while it is not
+ * running, at which a seed is not expected to respond.
+ */
 async function* checkCluster(
   deps: NetworkDeps,
   {

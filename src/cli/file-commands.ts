@@ -12,6 +12,7 @@ export const fileCommands = [
   defineLocalCommand({
     usage: 'schema [type]',
     summary: `print the JSON Schema of a file for editors: ${fileTypes.join(', ')}; without a type, all of them`,
+    // `noAddress` documents why the command has no endpoint in the HTTP API.
     noAddress: 'It needs no node.',
     run: async ({ terminal }, { type }) => {
       if (type !== undefined && !fileTypes.some((known) => known === type)) {

@@ -61,6 +61,7 @@ export function commonFieldsOf(kinds: ReadonlyMap<string, DocumentKind>): Group 
   });
 }
 
+/** Creates one schema for all resources, in which the value of `kind` selects the schema of the other fields. */
 function resourcesToSchema(kinds: ReadonlyMap<string, DocumentKind>): JsonSchema {
   const common = commonFieldsOf(kinds);
   const given = Object.fromEntries(Object.keys(common.shape).map((key) => [key, { $ref: `#/properties/${key}` }]));

@@ -4,6 +4,7 @@ import { createProgram } from './commands.js';
 import { createProcessTerminal } from './process-terminal.js';
 import { isDevChild } from './project/dev-child.js';
 
+/** Makes V8 reserve less unused memory while a long-running node is idle. */
 if (process.argv[2] === 'node') sizeHeap();
 const terminal = createProcessTerminal(process.argv[2]);
 process.exitCode = await createProgram(terminal).run(process.argv.slice(2));

@@ -76,6 +76,7 @@ function isSameAddress(url: string, other: string): boolean {
 function withOwnLogins(options: MqttBrokerOptions, devices: readonly string[]): MqttBrokerOptions {
   const { insecure, logins } = options;
   const own = (['jetlinks', 'thingsboard'] as const).filter((kind) => devices.includes(kind)).map((kind) => ({ kind }));
+  // An insecure broker without logins admits every client. Adding a login would lock the others out.
   return own.length === 0 || (insecure === true && logins === undefined)
     ? options
     : { ...options, logins: [own, logins ?? []].flat() };

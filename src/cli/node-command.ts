@@ -97,6 +97,7 @@ async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeP
     progress?.onJoined();
     await startModules(node, config, { extensions, say });
     progress?.onReady();
+    // `replaced` means that the node has stopped by itself. That is an error, unless an operator has drained it.
     if ((await Promise.race([whenAborted(terminal.signal), ended])) === 'replaced' && !wasDrained(node)) {
       if (readField(config.node.registry, 'onLost') === 'stop' && node.registry.state === 'lost') {
         throw new ClusterError(
@@ -153,6 +154,7 @@ async function startModules(
   if (mqtt === undefined) return;
   const { protocol } = extensions;
   const { devices = true } = mqtt;
+  // `devices` enables the broker's gateway for devices, as a boolean or as options. Add the loaded protocol to it.
   const gateway =
     protocol === undefined || devices === false ? devices : { ...(devices === true ? {} : devices), protocol };
   const broker = createMqttBroker(node, { ...mqtt, devices: gateway });
@@ -161,11 +163,13 @@ async function startModules(
   for (const url of broker.urls) say('mqtt', { address: url.replace('mqtt://', '') });
 }
 
+/** Combines the device protocols of `--devices` with the one that a loaded module exports. */
 async function withDevices(extensions: NodeExtensions, { devices }: NodeConfig): Promise<NodeExtensions> {
   if (devices === undefined) return extensions;
   return { ...extensions, protocol: await loadProtocols([extensions.protocol ?? [], devices].flat()) };
 }
 
+/** Adds the registry options from `--registry-config`. Those of the node's own config override them. */
 async function withRegistryFile(config: NodeConfig, { env }: Terminal): Promise<NodeConfig> {
   if (config.registryConfig === undefined) return config;
   const { registry: own } = config.node;

@@ -54,6 +54,7 @@ export function checkNodeConfig(config: string): NodeConfig {
     !isLoopbackHost(node.host) &&
     (node.key ?? node.tls) === undefined &&
     node.insecure !== true;
+  // Called only to validate the options. `standIn` is a dummy key.
   resolveNodeOptions({ key: standIn, ...node }, createOptionSources());
   const missing = isOpen ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
   if (node.edge !== undefined && node.data === undefined) {
@@ -175,6 +176,7 @@ function toNodeOptions(
   const node = read(nodeFields, whole, { of: 'scalebus node', allowsUnknown: true, withoutDefaults: true });
   const { host, port } = findAddress(listen ?? '') ?? node;
   return {
+    // A node that other machines can reach defaults to the timings of a local network.
     ...(host === undefined || isLoopbackHost(host) ? {} : { profile: lan() }),
     ...node,
     ...withoutUndefined({ host, port }),
@@ -204,7 +206,10 @@ function findEdge(edge: unknown, isEdge: boolean): unknown {
   throw new ClusterError('invalid-options', text);
 }
 
-/** Merges the registry flags into the file's registry options. `--registry` replaces only the voters. */
+/**
+ * Merges the registry flags into the file's registry options. `--registry` replaces only the voters, the nodes that
+ * store the registry. `acceptDamage` lets a single voter start with corrupt data.
+ */
 function findRegistry(written: unknown, { voters, acceptDamage }: Resolved<typeof flagFields>): unknown {
   const recovery = acceptDamage === true ? { acceptDamage } : undefined;
   if (voters === false || (voters === undefined && !isRecord(written))) return recovery;

@@ -65,6 +65,8 @@ export const ownCommands: readonly Entry[] = [
   ...loginCommands,
   ...accountCommands,
   ...createRegistryCommands(withRegistry),
+  // `scalebus rule try`, a dry run of a rule. The callback loads the extension modules and product models that the rule
+  // needs.
   createTryCommand(async (modules, products) => {
     const { steps, functions } = await loadExtensions(modules);
     const models = await (await import('../features/devices/products/product-files.js')).readProductFiles(products);

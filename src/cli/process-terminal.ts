@@ -24,13 +24,16 @@ export function createProcessTerminal(command = ''): Terminal {
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
+  // A child of `scalebus dev` stops gracefully when its channel to the parent closes, and is killed if that takes too
+  // long.
   if (isDevChild()) {
     followDev(() => abort.abort());
     endAfterDev(devStopMaxMs);
   }
   let hasScreen = false;
-  // Shut down gracefully on a SIGHUP that nobody else handles; by default Node.js would kill the process. A live screen
-  // adds a listener, but that one only restores the cursor.
+  // Shut down gracefully on a SIGHUP that nobody else handles; by default Node.js would kill the process. The live
+  // screen of `show`, as in `scalebus top`, adds a listener, but that one only restores the cursor. A supervised
+  // process, one of several that `--processes` starts, leaves SIGHUP to its supervisor.
   process.on('SIGHUP', () => {
     if (hasScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
   });
@@ -63,6 +66,7 @@ export function createProcessTerminal(command = ''): Terminal {
       (await import('./login/read-secret.js')).readSecret(prompt, kind === 'new', stop),
     confirm: isInteractive() ? (question, timeoutMs) => confirm(question, timeoutMs, abort.signal) : undefined,
     signal: abort.signal,
+    // With a terminal, SIGHUP means that the terminal was closed, so it cannot also request a reload.
     onReload: hasTty ? undefined : (reload) => void process.on('SIGHUP', reload),
     env: process.env,
     clock: new NodeClock(),

@@ -17,6 +17,7 @@ export async function promptYesOrNo(
   const lines = createInterface({ ...options, prompt: `${question} [y/N] `, historySize: 0 });
   let result: boolean | undefined;
   const refuse = (): void => void (result = false);
+  // Any key press makes the default result no. Only a complete line can make it yes.
   options.input.on('data', refuse);
   const typed = new Promise<string | void>((resolve) => lines.once('line', resolve).once('close', resolve));
   lines.prompt();

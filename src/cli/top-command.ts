@@ -56,6 +56,7 @@ export function topLines(sample: TopSample, before: TopSample | undefined): stri
     ...stats.members.map((member) => `  ${member.name} ${member.address} ${member.status}`),
     pc.bold('links'),
     ...stats.links.map((link) => `  ${link.peer} ${link.role} ${link.bufferedBytes} B buffered`),
+    // A lane is the stream of events from this node to one other node.
     pc.bold('events to nodes'),
     ...stats.lanes.map((lane) => {
       const earlier = before?.stats.lanes.find((other) => other.node === lane.node)?.sent;

@@ -16,6 +16,7 @@ export class PushQueue<T extends {}> implements AsyncIterable<T>, AsyncIterator<
   readonly #onReturn: () => void;
   #waiting: Waiting<T> | undefined;
   #isEnded = false;
+  /** An error from `fail` that the reader has not received yet. `next` throws it once. */
   #failure: ClusterError | undefined;
 
   constructor(onReturn: () => void = () => undefined) {

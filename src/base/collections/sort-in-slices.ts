@@ -5,8 +5,8 @@ const runLength = 512;
 
 /**
  * A stable merge sort like `toSorted`, written as a generator so that sorting a long list does not block the event
- * loop. It reports its work to `isFull` in steps, and yields whenever that returns true. One comparison counts as a
- * quarter of a step.
+ * loop. `isFull(steps)` charges that much work to the current time slice and returns true when the slice is used up, on
+ * which the sort yields. One comparison counts as a quarter of a step.
  */
 export function* sortInSlices<Item extends object>(
   items: readonly Item[],
@@ -17,6 +17,7 @@ export function* sortInSlices<Item extends object>(
   const middle = items.length >>> 1;
   const left = yield* sortInSlices(items.slice(0, middle), compare, isFull);
   const right = yield* sortInSlices(items.slice(middle), compare, isFull);
+  // At this length the halves were sorted by `toSorted`, so charge that work now, estimated at two steps per item.
   if (items.length <= 2 * runLength && isFull(2 * items.length)) yield;
   const merged: Item[] = [];
   let at = 0;

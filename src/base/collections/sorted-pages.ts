@@ -19,6 +19,7 @@ export function mergePages<T>(
   keyOf: (item: T) => string,
   limit: number = Infinity,
 ): SortedPage<T> {
+  // Beyond the smallest `next`, one source has not been read yet, so the merged list could have gaps there.
   let end: string | undefined;
   for (const { next } of pages) if (next !== undefined && (end === undefined || next < end)) end = next;
   const byKey = new Map<string, T>();

@@ -9,7 +9,11 @@
 import { type Clock, toWallMs, type WallMs } from '../clock.js';
 import type { ClockCheck } from './clock-check.js';
 
-/** The `ClockCheck` of each clock that belongs to a running node. Any other clock is trusted. */
+/**
+ * The `ClockCheck` of each clock that belongs to a running node. Any other clock is trusted. Of its methods, `stampMs`
+ * returns the corrected timestamp, `leadMs` how far that is ahead of the majority of machines, and `doubtMs` the
+ * uncertainty.
+ */
 export const clockChecks: WeakMap<object, ClockCheck> = new WeakMap();
 
 type WallClock = Pick<Clock, 'wallMs'>;
@@ -57,8 +61,8 @@ export function isFarAhead(clock: WallClock): boolean {
 }
 
 /**
- * Returns the time against which scheduled one-time work is due. Such work must not be late after a suspend, so this is
- * `cautiousMs` only if `isFarAhead`.
+ * Returns the time with which to decide whether scheduled one-time work is due. A suspend looks like a clock jump, but
+ * must not delay such work. So the uncertainty is subtracted only if the clock seems to be months ahead.
  */
 export function dueNowMs(clock: WallClock): number {
   return isFarAhead(clock) ? cautiousMs(clock) : clock.wallMs();

@@ -1,3 +1,9 @@
+/**
+ * Detects a wrong system clock by comparing it with the monotonic clock and with other machines. A *vote* is the time
+ * that another machine reports. A *jump* is a step of the system clock relative to the monotonic clock. *Probation* is
+ * the waiting period after a jump, before the new time is trusted.
+ */
+
 import type { Clock } from '../clock.js';
 
 /** Clocks that differ by at most this much agree, and a step of at most this size is not a jump. */
@@ -17,8 +23,9 @@ const disputedProbationMs = 86_400_000;
 /** A longer gap between two runs of a node counts as a jump. */
 const downtimeMsMax = 86_400_000;
 /**
- * A system clock that is further than this from the reference time can be overridden for timestamps. The timestamps of
- * a log also go backwards only for a larger difference.
+ * If the system clock is further than this from the reference time (the trusted time, or that of the majority), the
+ * reference time can replace it for timestamps. The timestamps of a record log also go backwards only for a larger
+ * difference.
  */
 export const lagMsMax = 86_400_000;
 /** A jump larger than this is unlikely to be a suspend or a downtime. */
@@ -208,6 +215,7 @@ export class ClockCheck {
     else this.#votes.set(machine, { baseMs: wallMs - at, at });
     this.#refreshVotes();
     this.#fastPathFromMs = Infinity;
+    // While a majority contradicts the new time, each vote restarts the probation.
     if (this.#probation !== undefined && this.fault?.kind === 'outvoted') {
       this.#probation = { baseMs: this.#systemBaseMs, since: at };
     }
@@ -217,6 +225,7 @@ export class ClockCheck {
     return machineMs >= this.#fastPathFromMs && !isLater(machineMs, this.#fastPathFromMs);
   }
 
+  /** Reads the system clock, detects a jump, and recomputes the trusted base and the base for timestamps. */
   #check(): void {
     const now = this.#clock.now();
     const ownMs = this.#clock.wallMs() - now;
@@ -242,11 +251,18 @@ export class ClockCheck {
     if (hasJumped) this.#onJump();
   }
 
+  /**
+   * Whether the system clock, as of the last check, agreed with both the trusted time and at least one other machine.
+   */
   #isShared(): boolean {
     const own = this.#systemBaseMs;
     return !differ(own, this.#trustedBaseMs) && this.#bases.some((baseMs) => !differ(baseMs, own));
   }
 
+  /**
+   * Returns the system clock's base, or the reference base if the system clock is provably far ahead of it or more than
+   * a day behind.
+   */
   #chooseStampMs(agreedMs: number | undefined, leadMs: number): number {
     const own = this.#systemBaseMs;
     const isTrusted = agreedMs === undefined || !differ(agreedMs, this.#trustedBaseMs);
@@ -257,6 +273,7 @@ export class ClockCheck {
     // A timestamp that is too early loses data. So moving timestamps back needs other machines to agree, and those must
     // not have lost their time in a reboot.
     const isOutvoted = leadMs > lagMsMax && this.#confirmedWallMs - (referenceMs + this.#checkedAt) <= lagMsMax;
+    // Even without a majority, a jump of months away from a time that another machine shared counts as an error.
     const isAhead = isOutvoted || (isTrusted && this.#hasLeftShared && own - referenceMs > farJumpMs);
     return (isAhead || referenceMs - own > lagMsMax) && !this.#isTimeFake() ? referenceMs : own;
   }
@@ -274,6 +291,7 @@ export class ClockCheck {
    */
   #findMedian(which: 'low' | 'high'): number {
     const index = (this.#bases.length + (which === 'low' ? 0 : 1)) >> 1;
+    // Clamping the local base between the two neighbouring votes gives the median without inserting it into the list.
     return Math.min(Math.max(this.#systemBaseMs, this.#bases[index - 1] ?? -Infinity), this.#bases[index] ?? Infinity);
   }
 
@@ -305,6 +323,7 @@ export class ClockCheck {
       this.#trustedBaseMs = next.baseMs;
       this.#probation = undefined;
     }
+    // Trust the system clock immediately if it agrees with the trusted time, was not set before, or is faked by a test.
     if (!differ(own, this.#trustedBaseMs) || this.#trustedBaseMs + now < unsetMs || this.#isTimeFake()) {
       this.#trustedBaseMs = own;
       this.#probation = undefined;

@@ -83,6 +83,7 @@ class Grid {
     this.#clock = clock;
   }
 
+  /** Returns the monotonic time of the first grid point that is more than `delayMinMs` from now. */
   next(periodMs: number, delayMinMs: number): MonotonicMs {
     const now = this.#clock.now();
     const aheadMs = Math.ceil(this.#clock.wallMs() - now);

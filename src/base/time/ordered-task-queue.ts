@@ -56,6 +56,7 @@ export class OrderedTaskQueue {
 
   #makeSpace(): void {
     if (this.#isRunning) return;
+    // If that empties the queue, `finish` only removes this sender from the shared queue.
     while (this.#bytes > payloadBytesMax) if (!this.#runSlice()) this.finish();
   }
 

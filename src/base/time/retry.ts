@@ -17,7 +17,10 @@ export interface RetryPace {
   readonly budget: string;
   /** The delay between attempts: a backoff, or a fixed number of milliseconds. Jitter only shortens it. */
   readonly pause: number | Backoff;
-  /** An event that ends the delay early. The next attempt MUST then end the retries. */
+  /**
+   * Subscribes to an event that ends the delay early, such as a shutdown. The attempt after that event MUST succeed or
+   * fail for good, because otherwise the retries would continue without any delay.
+   */
   readonly wake?: Listen;
   /** Called for each failure that is retried. The first attempt is 1. If it throws, the retries end with that error. */
   readonly onRetry?: ((error: unknown, attempt: number) => void) | undefined;

@@ -22,6 +22,7 @@ export class Ticker {
   readonly #clock: Clock;
   readonly #task: TickerTask;
   #cancel: CancelTimer | undefined;
+  /** Time of the next scheduled tick. */
   #dueAt = Infinity;
   /** Whether `wake` was called since the last tick. */
   #isWoken = true;
@@ -72,6 +73,7 @@ export class Ticker {
       this.#isWoken = false;
       if (now - this.#wokenAt >= idleAfterMs) restMs = this.#task.rest();
     } finally {
+      // If the task called `wake` while it computed its idle period, keep ticking fast.
       if (this.#isWoken) restMs = undefined;
       this.#isIdle = restMs !== undefined;
       this.#schedule(restMs ?? this.#task.tickMs);

@@ -11,7 +11,9 @@ export interface WheelEntry {
   onDeadline(now: MonotonicMs): void;
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
+  /** Index of the slot whose list holds the entry, or -1 if it has no deadline. */
   wheelSlot: number;
+  /** The tick at which the entry is due. */
   wheelTick: number;
 }
 
@@ -40,6 +42,7 @@ export class TimerWheel {
   readonly #clock: Clock;
   readonly #tickMs: number;
   readonly #originMs: MonotonicMs;
+  /** First and last entry of each slot's linked list, indexed by `level * slotsPerLevel + position`. */
   readonly #heads: (WheelEntry | undefined)[] = emptySlots(slotCount);
   readonly #tails: (WheelEntry | undefined)[] = emptySlots(slotCount);
   readonly #levelSizes: number[] = spans.map(() => 0);
@@ -83,7 +86,8 @@ export class TimerWheel {
   set(entry: WheelEntry, at: MonotonicMs): void {
     assert(Number.isFinite(at), 'a finite deadline');
     if (entry.wheelSlot >= 0) this.#unlink(entry);
-    // If a test has installed fake timers in the meantime, it could not advance the old timer.
+    // A timer that was left armed is a real one. If a test has installed fake timers since, it could not advance that
+    // timer, so replace it.
     if (this.#isTimerLeft && this.#clock.mayLeaveTimer?.() !== true) this.#disarm();
     this.#isTimerLeft = false;
     if (this.#isInCachedSlot(at)) {
@@ -91,6 +95,7 @@ export class TimerWheel {
       this.#append(entry, this.#cachedSlot);
       return;
     }
+    // An empty wheel does not advance, so move it to the present first.
     if (this.#size === 0 && !this.#isCalling) this.#tick = this.#nowTick();
     entry.wheelTick = Math.max(this.#tick + 1, this.#tickAt(at));
     this.#link(entry);
@@ -302,6 +307,7 @@ export class TimerWheel {
     this.#size += change;
   }
 
+  /** Returns the slot for a tick, in the lowest level whose current rotation includes that tick. */
   #slotOf(tick: number): number {
     const top = spans.length - 1;
     let level = 0;

@@ -20,8 +20,8 @@ export function visitInTurns<T>(clock: Clock, items: Iterable<T>, visit: (item: 
 }
 
 /**
- * Creates a `visitInTurns` for many short lists. The lists share their turns, because a busy node has few turns per
- * second.
+ * Creates a `visitInTurns` for many short lists. The lists share one time budget, so a list does not wait for a new
+ * turn if the budget is not used up. That matters on a busy node, which has few turns per second.
  */
 export function shareTurns(clock: Clock): VisitInTurns {
   let pauseAt = clock.now();
@@ -40,7 +40,7 @@ export function shareTurns(clock: Clock): VisitInTurns {
 
 /**
  * Returns a function that a long loop awaits. It yields to the event loop every 10 ms, so that the node still handles
- * probes and events.
+ * failure detection and events.
  */
 export function createYield(clock: Clock): () => Promise<void> {
   let since = clock.now();

@@ -20,6 +20,7 @@ export function zoneToOffsets(timeZone: string): Offsets {
  * none.
  */
 export function findTimesInZone(clockMs: number, offsetAt: Offsets): readonly number[] {
+  // The offsets a day before and a day after differ only if a change lies between them.
   const offsets = new Set([offsetAt(clockMs - dayMs), offsetAt(clockMs + dayMs)]);
   const timesMs = Array.from(offsets, (offsetMs) => clockMs - offsetMs);
   return offsets.size === 1 ? timesMs : timesMs.filter((timeMs) => timeMs + offsetAt(timeMs) === clockMs);

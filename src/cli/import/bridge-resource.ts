@@ -43,6 +43,7 @@ export function toTlsFiles(name: string, [ca, cert, key]: readonly (string | und
   });
 }
 
+/** A YAML `!file` tag, which `scalebus apply` replaces with the content of the file. */
 function attach(path: string): Scalar {
   return Object.assign(new Scalar(path), { tag: '!file' });
 }

@@ -102,6 +102,7 @@ function readEndpoint(url: string, variable: string | undefined): BrokerEndpoint
   const [, scheme, user, password, host = ''] =
     /^(?:(mqtts?):\/\/)?(?:([^:/]*)(?::(.*))?@)?([^@/]+)\/?$/.exec(url) ?? [];
   const address = findAddress(host, scheme === 'mqtts' ? 8883 : 1883);
+  // With an unknown scheme, the pattern takes the scheme for a user name and `//…` for its password.
   if (address === undefined || password?.startsWith('//') === true) {
     // The error does not quote the URL, because it may contain a password.
     throw new ClusterError(
@@ -128,6 +129,7 @@ async function withBroker<Result>(
   const dialer = isSecure
     ? createTlsDialer(clock, await readCertificates(withoutUndefined({ ca, cert, key })))
     : new TcpConnections({ clock });
+  // `level` is the MQTT protocol level: 4 is MQTT 3.1.1.
   const open = async (level: 4 | 5): Promise<RetainedClient> => {
     const secret = password === undefined ? undefined : textToBytes(password);
     const clientId = `${copierIdPrefix}${process.pid}`;

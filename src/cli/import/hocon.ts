@@ -58,6 +58,7 @@ class HoconReader {
         throw this.#syntaxError('= or {');
       }
       let value = { line, content: this.#readValue(depth + 1 + inner.length).content };
+      // `a.b.c = 1` is short for `a { b { c = 1 } }`.
       for (const name of inner.toReversed()) value = { line, content: new Map([[name, value]]) };
       merge(object, first, value);
     }
@@ -95,6 +96,7 @@ class HoconReader {
     const [text] = this.#take(bareValue)?.split(/\s\/\//, 1) ?? [];
     if (text === undefined) throw this.#syntaxError('a value');
     this.#at = start + text.length;
+    // The `#` of an unquoted topic such as `a/#` would silently start a comment.
     if (this.#source.text.startsWith('/#', this.#at - 1)) throw this.#syntaxError('quotes around a topic with #');
     if (/\s=|\s\w+=/.test(text)) {
       throw this.#syntaxError('a comma between two settings, or quotes around a string with =');

@@ -13,6 +13,7 @@ export const importCommands = [
       force: flag('--force', 'overwrite existing files', toggle),
       json,
     }),
+    // `noAddress` documents why the command has no endpoint in the HTTP API.
     noAddress: 'It needs no node.',
     run: async (work, input) => (await import('./import-file.js')).importFile(work, input),
   }),

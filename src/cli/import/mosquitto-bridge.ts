@@ -7,6 +7,8 @@ import type { ConfLine, ConfSection } from './mosquitto-lines.js';
 /**
  * Converts a `connection` section of a mosquitto.conf to a bridge resource, for `scalebus import`. The bridge gets a
  * name that is not in `names` yet, and `note` prints advice for the user. Returns `undefined` if the bridge is skipped.
+ *
+ * `section.take` reads an option and marks its line as converted. `skip` reports lines as left out, with a reason.
  */
 export function convertBridge(section: ConfSection, names: Set<string>, note: Note): object | undefined {
   const routes = section.takeAll('topic').flatMap(readRoute);
@@ -52,6 +54,7 @@ function readRoute(line: ConfLine): readonly { readonly direction: string; reado
   const [pattern = '', given = 'out', level, localPrefix = '', remotePrefix = ''] = words;
   const direction = given.toLowerCase();
   if (!['out', 'in', 'both'].includes(direction)) throw line.createError('out, in or both after the topic');
+  // The arguments of `number` are the minimum, the maximum and the index of the word.
   const qos = level === undefined ? 0 : line.number(0, 2, 2);
   const [localTopic = '', remoteTopic = ''] = [localPrefix, remotePrefix].map((prefix) => prefix + pattern);
   if (/[+#]/.test(localPrefix + remotePrefix) || localTopic === '' || remoteTopic === '') {
@@ -80,6 +83,7 @@ function readTls(section: ConfSection, name: string, note: Note): object | undef
   if (trustsSystem) {
     note(`bridge ${name}: it trusts tls.ca or else the authorities of Node.js, and not those of the system`);
   }
+  // mosquitto uses TLS only if the bridge has some source of trusted authorities.
   if (ca === undefined && !trustsSystem && !section.lines.some(({ option }) => option === 'bridge_capath')) {
     for (const line of section.takeAll('bridge_certfile', 'bridge_keyfile')) line.skip('its bridge has no TLS');
     return undefined;
@@ -98,6 +102,7 @@ function readLogin(section: ConfSection, name: string, note: Note): object {
 
 function readConnection(section: ConfSection): object {
   const version = section.take('bridge_protocol_version')?.choice('mqttv31', 'mqttv311', 'mqttv50') ?? 'mqttv311';
+  // `restart_timeout` has either one fixed delay, or the first and the longest delay of a backoff.
   const restart = section.take('restart_timeout');
   const first = restart?.number(1, 86_400);
   const longest = restart?.words[1] === undefined ? first : restart.number(first ?? 1, 86_400, 1);

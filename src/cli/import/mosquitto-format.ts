@@ -106,6 +106,10 @@ function toSections(lines: readonly ConfLine[]): Sections {
   return { all, listeners, bridges, isPerListener };
 }
 
+/**
+ * Returns the section that an option belongs to: the default listener (`first`), the latest listener or bridge, or the
+ * global one (`all`).
+ */
 function findOwner(option: string, isPerListener: boolean): 'first' | 'listener' | 'bridge' | 'all' {
   if (option === 'port' || option === 'bind_address') return 'first';
   if (option === 'listener' || listenerOptions.has(option)) return 'listener';
@@ -113,7 +117,10 @@ function findOwner(option: string, isPerListener: boolean): 'first' | 'listener'
   return option === 'connection' || isBridgeOption(option) ? 'bridge' : 'all';
 }
 
-/** Builds the `listen` option. Logins that all listeners share are written once. */
+/**
+ * Builds the `listen` option. A listener's `place` has its address and TLS settings, and `access` its logins and ACL.
+ * If all listeners have the same `access`, it is written once.
+ */
 function toListen(listeners: readonly ImportedListener[], note: (text: string) => void): object {
   const [first] = listeners;
   if (first === undefined) {
@@ -165,6 +172,7 @@ function readQueues(all: ConfSection): object {
 
 function readSizes(all: ConfSection, note: (text: string) => void): object {
   const payload = all.take('message_size_limit')?.number(0, packetBytesMax);
+  // mosquitto limits only the payload, so allow 64 KiB more for the rest of the packet. 0 means no limit.
   const withHeader = payload === undefined || payload === 0 ? payload : Math.max(payload + 65_536, 1_048_576);
   const packet = all.take('max_packet_size')?.number(0) ?? withHeader;
   if (packet === undefined) note('a packet has at most 1 MiB; raise packetMax if clients send more');
@@ -180,6 +188,7 @@ function readPeriods(all: ConfSection): object {
   };
 }
 
+/** The largest packet that MQTT can encode. */
 const packetBytesMax = 268_435_455;
 
 /** Converts `persistent_client_expiration`. The result -1 means that sessions never expire. */

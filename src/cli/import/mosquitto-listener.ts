@@ -5,7 +5,7 @@ import type { ConfLine, ConfSection } from './mosquitto-lines.js';
 /** A listener in the form of a scalebus config file. */
 export interface ImportedListener {
   readonly section: ConfSection;
-  /** The listener's address, certificates and mount point. */
+  /** The listener's address, certificates and mount point (a prefix for the topics of its clients). */
   readonly place: { readonly url: string };
   /** Who may connect, and with which permissions. */
   readonly access: object;
@@ -15,6 +15,9 @@ export interface ImportedListener {
  * Converts a listener of a mosquitto.conf, for `scalebus import`. `section` has its own lines, and `all` has the global
  * ones. `shared` is whichever of the two has its authentication options. Returns `undefined`, and skips its lines, if
  * the converted listener would admit other clients than it does in mosquitto.
+ *
+ * `take` reads an option and marks its line as converted, `skip` reports lines as left out, and `note` prints advice
+ * for the user.
  */
 export function convertListener(
   section: ConfSection,
@@ -40,6 +43,7 @@ export function convertListener(
   noteIpv4(url, note);
   const hasPlugin = notePlugin([...shared.lines, ...all.lines], note);
   const aclFile = shared.take('acl_file')?.path();
+  // With certificate logins, the password options are only marked as read, so their advice is suppressed.
   const logins = readLogins(shared, { isLocalOnly, hasPlugin }, byCertificate ? () => undefined : note);
   return {
     section,
@@ -104,6 +108,7 @@ function readFirstAddress(section: ConfSection): string {
 function chooseHost(section: ConfSection, given: string | undefined): string {
   const isIpv6 = section.take('socket_domain')?.choice('ipv4', 'ipv6') === 'ipv6';
   const device = section.take('bind_interface');
+  // scalebus cannot bind to an interface by name, so fall back to loopback instead of exposing the listener.
   device?.skip('ITS LISTENER IS ON LOOPBACK NOW; put the address of this interface into its url');
   return device === undefined ? (given ?? (isIpv6 ? '::' : '0.0.0.0')) : '127.0.0.1';
 }
@@ -123,6 +128,7 @@ function readMountPoint(line: ConfLine | undefined, note: (text: string) => void
   return `${prefix}/`;
 }
 
+/** Whether the listener takes the user name from the client's certificate. */
 function usesIdentity(section: ConfSection): boolean {
   if (section.take('use_identity_as_username')?.flag() === true) return true;
   const subject = section.take('use_subject_as_username');

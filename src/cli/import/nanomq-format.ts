@@ -14,6 +14,7 @@ export const nanomqFormat: ImportFormat = {
   convert: async (source) => convert(source),
 };
 
+/** The reason to report for a setting that is not converted, by its dotted path. The first match wins. */
 const reasons: readonly (readonly [RegExp, string])[] = [
   [/(?:^|\.)include$/, 'import that file by itself'],
   [/^(?!bridges\.mqtt\.)/, 'only MQTT bridges are converted'],
@@ -201,6 +202,7 @@ function readRoute(block: HoconBlock, filterField: string, own: Readonly<Record<
     prefix: block.text('prefix'),
     suffix: block.text('suffix'),
     qos: block.number('qos', 0, 2),
+    // In NanoMQ, 2 keeps the retain flag of the original message, which is our default.
     retain: block.text('retain') === '2' ? undefined : block.flag('retain'),
   });
   if (!Object.values(route).some((value) => /[{}]/.test(String(value)))) return [route];

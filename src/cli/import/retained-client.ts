@@ -28,6 +28,7 @@ export class RetainedClient {
   readonly failed: { readonly topic: string; readonly why: string }[] = [];
   readonly #deps: RetainedClientDeps;
   readonly #client: ClientConnection<string>;
+  /** Notifies `#until` after each batch of received packets, and when the connection fails. */
   readonly #changes = new Listeners<void>();
   readonly #retained = new Map<string, ClientMessage>();
   readonly #onAbort = (): void => this.#fail(new ClusterError('cancelled', 'the command was interrupted'));
@@ -51,6 +52,7 @@ export class RetainedClient {
       message: (packet) => this.#onMessage(packet),
       skipped: ({ topic }) => void this.failed.push({ topic, why: 'it is larger than 64 MiB' }),
       published: (topic, code) => {
+        // MQTT reason codes from 0x80 up are failures.
         if (code >= 0x80) this.failed.push({ topic, why: describeServerCode(code) });
       },
       subscribed: (_packetId, codes) => {
@@ -70,6 +72,7 @@ export class RetainedClient {
   /** Logs in. */
   open(): Promise<void> {
     this.#client.start();
+    // `isWaiting` is true while the broker owes a response, here the CONNACK.
     return this.#until(() => !this.#client.machine.isWaiting);
   }
 
@@ -92,6 +95,7 @@ export class RetainedClient {
       throw new ClusterError('unauthorized', `${name} refuses the filter ${refused}; give another user, or --filter`);
     }
     this.#retainedAt = clock.now();
+    // Repeat until one quiet period and one ping have passed without a new retained message.
     for (let seenAt = -1; seenAt !== this.#retainedAt;) {
       seenAt = this.#retainedAt;
       await this.#until(() => clock.now() >= seenAt + quietMs, quietMs);
@@ -106,6 +110,7 @@ export class RetainedClient {
   async write(messages: Iterable<ClientMessage>): Promise<void> {
     const { machine } = this.#client;
     for (const message of messages) {
+      // `capacity` is the number of further messages that may be in flight.
       if (machine.capacity <= 0) await this.#until(() => machine.capacity > 0);
       machine.publish(this.#deps.clock.now(), message, message.topic);
     }
@@ -130,6 +135,7 @@ export class RetainedClient {
       ...(correlationData && { correlationData: new Uint8Array(correlationData) }),
     };
     this.#retainedAt = this.#deps.clock.now();
+    // 256 bytes is the estimated overhead of a stored message.
     this.#bytes += topic.length + payload.length + 256;
     this.#retained.set(topic, { topic, payload: new Uint8Array(payload), qos: 1, retain, properties });
     if (this.#bytes <= bytesMax) return;

@@ -22,6 +22,7 @@ export const accountCommands: readonly Entry[] = [
       // Escape `${`, which starts a variable in a document.
       const document = { kind: 'account', ...input, password: typed.replaceAll('${', () => '$${') };
       const sources = [{ file: `account ${input.name}`, text: JSON.stringify(document) }];
+      // `apply` would overwrite an existing account, so first check with `diff` that this one would be created.
       if ((await call(diff, sources))[0]?.action !== 'created') {
         throw new ClusterError('conflict', `the account ${input.name} exists: change it with scalebus get and apply`);
       }

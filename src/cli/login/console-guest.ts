@@ -30,6 +30,7 @@ export async function connectConsole(
   const toCall = (service: string, method: string, input: unknown): object => ({
     service,
     method,
+    // `toJson` writes bytes as `{ base64 }`.
     input: readField(JSON.parse(toJson(codec.encode(input))), 'base64'),
   });
   const invoke = async (
@@ -48,6 +49,7 @@ export async function connectConsole(
   // Behind a load balancer the next request may reach another node, so later calls name this node explicitly.
   const { node } =
     (await client.request<{ readonly node: string } | null>('session', undefined, defaultTimeoutMs)) ?? {};
+  // Calls the built-in service that serves guests, on the node behind the console (the guest's host).
   const callHost = (method: string, input?: unknown, waitMs = defaultTimeoutMs): Promise<unknown> =>
     invoke(own, method, input, { ...(node !== undefined && { node }), timeoutMs: waitMs });
   const followHost = (method: string, input: unknown, signal?: AbortSignal): AsyncIterable<unknown> =>
@@ -59,6 +61,7 @@ export async function connectConsole(
     explain: (topic) => callHost('explain', { topic }),
     stats: () => callHost('stats'),
     publish: (topic, value, options) => callHost('publish', { topic, value, ...options }),
+    // The call gets 500 ms more than the request, so that the request's own timeout error arrives first.
     request: (topic, value, options) =>
       callHost('request', { topic, value, ...options }, (options?.timeoutMs ?? defaultTimeoutMs) + 500),
     requestMany: (topic, value, options) => followHost('requestMany', { topic, value, ...options }),

@@ -15,6 +15,7 @@ import type { Entry } from '../../host/operations/operation.js';
 import { checkEncrypted, ConsoleClient, openClient } from './console-client.js';
 import { loginPath, readLogin, saveLogin, toConsoleUrl, defaultConsoleUrl } from './saved-login.js';
 
+/** A token that was just created. `missingRights` lists requested permissions that its account does not have. */
 type NewToken = TokenInfo & { readonly token: string; readonly missingRights?: readonly string[] };
 
 const requestTimeoutMs = 15_000;
@@ -130,6 +131,7 @@ async function logOut({ terminal }: CommandRuntime): Promise<void> {
   return terminal.note(`logged out of ${login.url}`);
 }
 
+/** A token contains its id as the second of its `_`-separated parts. A bare id is returned unchanged. */
 function idOf(tokenOrId: string): string {
   return tokenOrId.split('_')[1] ?? tokenOrId;
 }

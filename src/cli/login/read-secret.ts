@@ -6,7 +6,8 @@ import { ClusterError } from '../../base/errors.js';
 let piped: Promise<string[]> | undefined;
 
 /**
- * Implements `Terminal.readSecret`. The terminal sends no signal while input is hidden, so Ctrl-C calls `interrupt`.
+ * Prompts for a password without echoing it, or takes the next line of piped input. With `isNew` it prompts twice. The
+ * terminal sends no signal while input is hidden, so Ctrl-C calls `interrupt`.
  */
 export async function readSecret(prompt: string, isNew: boolean, interrupt: () => void): Promise<string> {
   if (!process.stdin.isTTY) {

@@ -45,6 +45,8 @@ export class DevDevices {
   async update({ call, terminal }: GuestCommandRuntime, brokers: readonly string[]): Promise<void> {
     const stamp = stampOf([layout.simulation]);
     const fleets = existsSync(layout.simulation) ? await readFleets(stamp) : [];
+    // `productsWire` and `putWire` describe methods of built-in services, which list the products and register a
+    // device.
     const models = fleets.length === 0 ? [] : await call(productsWire, undefined);
     const plans = fleets.map((fleet) => {
       const product = models.find(({ name }) => name === fleet.product);
@@ -84,6 +86,7 @@ export class DevDevices {
   }
 }
 
+/** Imports the simulation file. A changed `stamp` bypasses the module cache. */
 async function readFleets(stamp: string) {
   const exported = readField(await importModule(layout.simulation, stamp), 'default');
   try {

@@ -53,6 +53,7 @@ export class DevNodes {
     const plans = files.map((file) => readNodePlan(file, this.#terminal.env));
     for (const plan of plans) {
       await checkPorts([plan], this.#nodes.get(plan.file)?.plan.ports);
+      // Validates the config and its modules in a new child process.
       await checkInProcess(plan, this.#terminal);
     }
     // A node that is down restarts first, so that the others keep their majority.

@@ -31,6 +31,7 @@ export async function applyResources(
     const fetchStatus = () => call(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
     for (const line of await findProblems(fetchStatus, pauseInStart)) terminal.note(line);
   }
+  // `drafts` has the resources of the files by id. Their digests are not needed, so the hash function is a stub.
   const { drafts } = await readSources(sources, () => '');
   for (const { id } of (await call(resourceWires.get, {})).filter((one) => mayBeOfProject(one))) {
     if (!drafts.has(id)) terminal.line(`${id} is in no file, and runs on. To end it: npx scalebus delete ${id}`);
@@ -62,8 +63,10 @@ export async function findProblems(
 }
 
 function reportToProblems(report: NodeReport): readonly string[] {
-  // New data is briefly at risk until it is replicated. `scalebus status` shows data that stays at risk.
+  // `concerns` are the node's warnings about stored data. New data is briefly at risk until it is replicated, so omit
+  // those. `scalebus status` shows data that stays at risk.
   const warnings = (report.concerns ?? []).filter(({ kind }) => kind !== 'at-risk');
   const lines = reportToLines({ ...report, concerns: warnings });
+  // The first line only gives the node's state, so a ready node with a single line has no problems.
   return lines.length > 1 || report.state !== 'ready' ? lines : [];
 }

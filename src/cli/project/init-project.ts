@@ -58,6 +58,7 @@ export function initProject(directory: string, nodes: 1 | 3): readonly string[] 
   ];
 }
 
+/** Writes a file unless it exists, and returns the line that reports which happened. */
 function writeNew(directory: string, path: string, text: string, isPrivate: boolean): string {
   const file = join(directory, path);
   try {
@@ -70,6 +71,7 @@ function writeNew(directory: string, path: string, text: string, isPrivate: bool
   }
 }
 
+/** Throws if an existing .gitignore in the secrets or data directory does not ignore everything. */
 function checkIgnored(directory: string): void {
   for (const path of [`${layout.secrets}/.gitignore`, `${layout.data}/.gitignore`]) {
     const file = join(directory, path);

@@ -66,6 +66,7 @@ async function isTaken({ host, port, field }: NodePort): Promise<boolean> {
     const server = createServer((socket) => socket.destroy()).once('error', (error) => resolve(isInUse(error)));
     server.listen({ host, port }, () => server.close(() => resolve(false)));
   });
+  // The cluster port, `listen`, is also used for gossip over UDP.
   if (hasTcp || field !== 'listen') return hasTcp;
   return new Promise((resolve) => {
     const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');

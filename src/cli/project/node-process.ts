@@ -41,6 +41,8 @@ export class NodeProcess {
       this.#state = 'ended';
     });
     const { mqtt, http } = plan.config;
+    // The node prints a status line for each part that has started, in the order node, http, mqtt. The last one means
+    // that it is ready.
     const lastKind = mqtt === undefined ? (http === undefined ? 'node' : 'http') : 'mqtt';
     this.#listening = new Promise((resolve) => {
       readLines(this.#child, 'stdout', (line) => {
@@ -79,6 +81,7 @@ export class NodeProcess {
     this.#wasStopped = true;
     if (this.#state === 'ended') return;
     this.#state = 'stopping';
+    // Closing the IPC channel asks the child to shut down gracefully.
     if (this.#child.connected) this.#child.disconnect();
     if (!(await endsInTime(this.#terminal.clock, devStopMaxMs, this.ended))) this.#child.kill('SIGKILL');
     await this.ended;
@@ -161,6 +164,10 @@ function findFields(line: string): Fields | undefined {
   }
 }
 
+/**
+ * Formats a JSON line of the node's standard error, either a log entry or a final error. Other lines are returned
+ * unchanged.
+ */
 function logToText(line: string): string {
   const { kind, text, time: _time, level: _level, ...rest } = findFields(line) ?? {};
   if (typeof kind !== 'string' || typeof text !== 'string') {

@@ -14,6 +14,7 @@ export const projectCommands = [
         choice([1, 3], { defaultValue: 1 }),
       ),
     }),
+    // `noAddress` documents why the command has no endpoint in the HTTP API.
     noAddress: 'It needs no node.',
     run: async ({ terminal }, { nodes }) => {
       const { initProject } = await import('./init-project.js');

@@ -82,6 +82,7 @@ class RunningProject {
   }
 
   async run(): Promise<void> {
+    // The first call only records the current state of the files.
     this.#findSaved();
     await this.#nodes.start(this.#files);
     const alarms = this.#showAlarms();
@@ -97,6 +98,10 @@ class RunningProject {
     await this.#nodes.stop();
   }
 
+  /**
+   * Returns which parts of the project were saved since the last call. `nodes` has the config files whose nodes must
+   * restart, and `hasOtherNodes` means that config files were added or removed.
+   */
   #findSaved() {
     const saved = this.#saved;
     const hasServices = saved.take('services', [layout.services]);
@@ -150,6 +155,7 @@ class RunningProject {
     );
   }
 
+  /** Runs `run` with a connection to one of the nodes, and retries while the cluster is unavailable. */
   #withCluster(run: (work: GuestCommandRuntime) => Promise<void>): Promise<void> {
     const { clock, signal } = this.#terminal;
     const plan: RetryPlan = {
@@ -184,6 +190,7 @@ class RunningProject {
     }
   }
 
+  /** Prints alarms until the command ends, and subscribes again whenever the connected node goes away. */
   async #showAlarms(): Promise<void> {
     const terminal = this.#terminal;
     do {

@@ -99,6 +99,7 @@ class Client implements BrowserClient {
     if (this.state === 'closed') throw this.#notConnected();
     let settle: ((error?: ClusterError) => void) | undefined;
     const first = new Promise<ClusterError | undefined>((resolve) => void (settle = resolve));
+    // `hasGap` is true once events may have been missed, because the subscription was without a connection.
     let [hasGap, isAwaited] = [this.state !== 'connected', false];
     let detach: (() => void) | undefined;
     const stop = (): void => {
@@ -114,13 +115,16 @@ class Client implements BrowserClient {
           take: ({ type, value, count }) => {
             if (type === 'result') settle?.();
             if (type === 'event') this.#guard(() => handler(value));
+            // After a reconnect, the node's confirmation (`result`) triggers the report of that gap.
             else if (type === 'gap' || hasGap) this.#guard(() => options.onGap?.(count));
           },
           fail: (error) => {
+            // If the whole link has ended, the subscription is attached again later. Otherwise the node has refused it.
             if (link.error !== undefined) hasGap = true;
             else {
               settle?.(error);
               stop();
+              // Report the error unless a caller of `ready` receives it.
               if (hasGap || !isAwaited) this.#report(error);
             }
           },
@@ -175,6 +179,7 @@ class Client implements BrowserClient {
           options: { raw },
         },
       ]) => {
+        // A `raw` method returns bytes, which JSON carries as `{ base64 }`.
         const read = (value: unknown): unknown =>
           raw === true && value !== undefined ? base64ToBytes(String(readField(value, 'base64'))) : value;
         const run = (input: unknown, options?: BrowserCallOptions): unknown =>

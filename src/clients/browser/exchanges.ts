@@ -77,6 +77,7 @@ function begin(
   const abort = (): void => fail(cancelled());
   const take: Receiver['take'] = (message) => {
     if (message.type === 'result') {
+      // Remove the receiver first, so that `stop` sends no cancellation for a finished request.
       link.forget(id);
       stop();
     }

@@ -69,6 +69,7 @@ export class SocketLink {
   open(request: object, receiver: Receiver): number {
     const id = ++this.#lastId;
     const text = toJson({ ...request, id });
+    // A character takes at most three bytes in UTF-8, so only a long message needs to be measured.
     if (text.length * 3 > messageBytesMax && new TextEncoder().encode(text).length > messageBytesMax) {
       throw new ClusterError('too-large', 'a message has at most 1 MiB', { ran: false });
     }

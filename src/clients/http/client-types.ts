@@ -94,8 +94,8 @@ export interface ClusterClient {
   publish(topic: string, value: unknown, options?: Pick<PublishOptions, 'key' | 'headers'>): Promise<Receipt>;
   call(service: string, method: string, input?: unknown): Promise<unknown>;
   /**
-   * Calls the handler for each task, and settles it with what the handler returns or throws. It rejects if its first request fails, and
-   * reconnects after that, unless the request has `limit` or `wait`.
+   * Calls the handler for each task, and reports what the handler returns or throws to the node as the task's outcome.
+   * It rejects if its first request fails. After that it reconnects, unless the request has `limit` or `wait`.
    */
   work(request: WorkRequest, handler: (task: ClientTask) => unknown, options?: WorkOptions): Promise<void>;
 }

@@ -10,11 +10,14 @@ import type { ClientTask, WorkOptions, WorkRequest } from './client-types.js';
 import { bodyToError, type ConsoleRequests, toBody } from './console-requests.js';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
-/** Maximum time for which a stopping worker retries an entry. A lease can last hours. */
+/**
+ * Maximum time for which a stopping worker retries an update of a task. Otherwise it would retry for a whole lease,
+ * which can last hours.
+ */
 const stopMs = 30_000;
 /** Error codes of a handler that are passed on to the caller of a service. */
 const forwardedCodes = new Set(['invalid-value', 'unauthorized', 'not-found', 'conflict']);
-/** Error codes that are not retried, because the same entry would be refused again. */
+/** Error codes that are not retried, because the same update would be refused again. */
 const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
 
 /**
@@ -74,6 +77,7 @@ export class ClientWorker {
     try {
       while (!this.#isStopping) {
         await this.#take().catch((error: unknown) => {
+          // Only a long-running worker that a node has accepted at least once reconnects.
           if (isPoll || this.#leaseMs === 0) throw error;
           this.#report(error);
         });
@@ -132,7 +136,10 @@ export class ClientWorker {
     this.#waiting.shift()?.();
   }
 
-  /** Sends an entry, and aborts `abort` unless the worker still holds the task. Reports errors instead of rejecting. */
+  /**
+   * Sends an update, and aborts `abort` unless the worker still holds the task's lease. Reports errors instead of
+   * rejecting.
+   */
   async #sendUpdate(entry: Entry, abort: AbortController): Promise<void> {
     try {
       if ((await this.#settle(entry)) !== 'held') abort.abort(lostError());
@@ -142,8 +149,8 @@ export class ClientWorker {
   }
 
   /**
-   * Sends an entry, retrying for the length of a lease, and returns whether the worker held the task. Rejects if the
-   * entry can never be sent.
+   * Sends an update, retrying for the length of a lease. Returns `held` if the worker still had the task's lease,
+   * `lost` if not, and `unknown` if the node never confirmed. Rejects if the update can never be accepted.
    */
   async #settle(entry: Entry): Promise<'held' | 'lost' | 'unknown'> {
     const { clock } = this.#requests;
@@ -166,7 +173,8 @@ export class ClientWorker {
       }
     }
     this.#report(new ClusterError('deadline-exceeded', `the node has not confirmed the update of ${entry.id}`));
-    // Aborting a handler whose lease is still valid would fail its attempt.
+    // An unconfirmed renewal counts as `held` while the lease is still valid, because aborting the handler would fail
+    // its attempt needlessly.
     return 'working' in entry && clock.now() < leaseEndMs ? 'held' : 'unknown';
   }
 

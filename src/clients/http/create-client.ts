@@ -48,6 +48,7 @@ async function startInBatches(
     if (results.length === 0) throw cause;
     const { code, message, details } = ClusterError.from(cause, 'internal');
     const text = `the first ${results.length} runs are stored, but the request for the next ones failed: ${withoutCode(message)}`;
+    // Mark the error as "may have run", because the earlier batches are stored.
     throw begun(new ClusterError(code, text, { cause, details }));
   }
 }

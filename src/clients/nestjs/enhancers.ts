@@ -75,6 +75,7 @@ export class Enhancers {
     const run = this.#create(target, hints);
     const handle: Handler = async (first, ...others) => {
       try {
+        // NestJS treats the first argument as the data. For an event that is its value, and the event itself follows.
         return await (takesEvent(target)
           ? run(Reflect.get(Object(first), 'value'), first, ...others)
           : run(first, ...others));
@@ -93,6 +94,10 @@ export class Enhancers {
     return this.#hasGlobal || enhancerKeys.some((key) => listOwn(target, key).length > 0);
   }
 
+  /**
+   * Builds the NestJS pipeline around the method, with a private `ExternalContextCreator` whose hooks are overridden
+   * for cluster calls.
+   */
   #create(target: Target, hints: EnhancerHints): Handler {
     const { instance, module, method, form } = target;
     const name = String(target.name);
@@ -129,6 +134,10 @@ export class Enhancers {
     return creator.create(instance, callback, name, undefined, undefined, undefined, undefined, options, 'rpc');
   }
 
+  /**
+   * Throws for enhancers that would silently not run: classes that NestJS has not instantiated, and request-scoped
+   * global guards.
+   */
   #check(target: Target): void {
     const { instance, module } = target;
     const title = instance.constructor.name;

@@ -38,6 +38,7 @@ export class OpenRequests {
       // Do not wait for a response that has begun, such as server-sent events, which may never end.
       if (response.headersSent) continue;
       response.shouldKeepAlive = false;
+      // `holdStop` delays the node's stop until the function that it returns is called.
       response.once('close', host.holdStop());
     }
   }

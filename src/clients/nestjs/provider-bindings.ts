@@ -45,7 +45,8 @@ export class ProviderBindings {
    */
   async endHandlers(): Promise<void> {
     if (this.#node.state === 'stopping') return this.#node.stop();
-    // Like `hostOf`, which the package does not export to this entry.
+    // The host is the internal object that starts and stops the node's features. This separately bundled entry cannot
+    // import its getter, `hostOf`, so it reads the same symbol.
     const host: FeatureHost | undefined = Reflect.get(this.#node.parts, Symbol.for('scalebus.host'));
     if (!this.#isRunning() || host === undefined) return;
     this.#requests?.end(host);
@@ -83,6 +84,7 @@ export class ProviderBindings {
         const text = `${instance.constructor.name} handles events or calls, so give it and its dependencies the default scope`;
         throw new ClusterError('invalid-options', text);
       }
+      // Prefer the module that declares the class over one that only has an alias.
       if (!instances.has(instance) || wrapper.metatype === instance.constructor) instances.set(instance, wrapper.host);
     }
     return instances;
@@ -114,8 +116,9 @@ export class ProviderBindings {
   }
 
   /**
-   * True if a subscription needs a larger queue. A synchronous method needs no queue, so its program has configured
-   * none, but NestJS runs all enhancers asynchronously.
+   * True if a subscription needs a larger queue than the default. Events never queue for a synchronous method, so its
+   * program has no reason to configure a queue. But NestJS runs enhancers (guards, pipes and so on) asynchronously, so
+   * with them a burst of events does queue.
    */
   #needsCapacity(target: Target, { overflow, queueMax }: SubscribeOptions): boolean {
     const isPlanned = overflow !== undefined || queueMax !== undefined || types.isAsyncFunction(target.method);
@@ -124,8 +127,8 @@ export class ProviderBindings {
 }
 
 /**
- * Queue size for a burst such as a batch import. It also applies to a method that returns a promise without being
- * `async`, so it must not fill the heap.
+ * Queue size that absorbs a burst such as a batch import. It stays bounded, because it also applies to a slow method
+ * that returns a promise without being `async`, whose queue must not fill the heap.
  */
 const burstMax = 100_000;
 

@@ -54,6 +54,7 @@ export class ScalebusClient extends ClientProxy {
   protected async dispatchEvent({ pattern, data }: ReadPacket): Promise<unknown> {
     const topic = patternToTopic(this.normalizePattern(pattern));
     const report = await this.#node.bus.publishConfirmed(topic, toJsonData(data), { level: 'delivered' });
+    // `missing` lists the subscribing nodes that have not confirmed the delivery.
     if (report.missing.length === 0) return report;
     const nodes = report.missing.map(({ node, why }) => `${node} (${why})`).join(', ');
     throw new ClusterError('unavailable', `${topic} may not have reached ${nodes}`, { details: report, ran: true });

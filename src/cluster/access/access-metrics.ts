@@ -3,8 +3,8 @@ import { declareCounter } from '../../io/metrics/declared-metric.js';
 /** The metrics of logins and quotas. */
 export const accessMetrics = {
   /**
-   * The result is `wrong` for a wrong secret, and `held` for a login that was throttled after too many wrong secrets.
-   * The way is `cluster`, `edge`, `rsocket`, `console`, `mqtt` or `devices`.
+   * The label `result` is `wrong` for a wrong secret, and `held` for a login that was throttled after too many wrong
+   * secrets. The label `way` is the entry point: `cluster`, `edge`, `rsocket`, `console`, `mqtt` or `devices`.
    */
   loginsRefused: declareCounter<'way' | 'result'>('scalebus_logins_refused_total', 'Logins that were refused'),
   /** The limit is a [quota](../guide/tenants.md#quotas), or `heap` for the guard. */

@@ -7,6 +7,7 @@ export interface KnownAccount {
   readonly password?: string | undefined;
   readonly mustChangePassword?: boolean | undefined;
   readonly rights: Rights;
+  /** The prefix that this cluster adds to the topics of the account, if it is an edge (a node at another site). */
   readonly prefix?: string | undefined;
 }
 
@@ -39,6 +40,7 @@ export class AccountAccess implements FixedAccess {
     this.#roles = roles;
     this.#accounts = accounts;
     this.accounts = new Set(accounts.keys());
+    // `measurePattern` is called only to validate each pattern.
     for (const { rights } of accounts.values()) {
       for (const permission of topicPermissions) for (const pattern of rights[permission]) measurePattern(pattern);
     }

@@ -38,6 +38,7 @@ export function permissionsToGrants(permissions: Rights, labelsOf: (device: stri
   );
   const manage = findNameGrant(permissions.manage);
   const manages = (area: string): boolean => manage?.(area) === true;
+  // `speak` lists the devices on whose behalf the account may act.
   const speakDevices = permissions.speak && createDeviceSet(permissions.speak, labelsOf);
   return {
     publish,
@@ -57,6 +58,7 @@ export function permissionsToGrants(permissions: Rights, labelsOf: (device: stri
     join: findProgramGrant(permissions.join, isSystemGroup),
     view: findNameGrant([...permissions.view, ...permissions.manage]),
     manage,
+    // The actions of an edge: open its link, publish over it, and store records in this cluster's streams.
     edge: mayBeEdge(permissions) ? always : undefined,
     'edge-publish': mayBeEdge(permissions) ? publish : undefined,
     record: mayBeEdge(permissions) ? always : undefined,
@@ -86,6 +88,7 @@ export function hasAllPermissions(after: Rights, before: Rights): boolean {
   const keepsLists = [...workPermissions, ...consolePermissions].every((permission) =>
     includesAll(after[permission], before[permission]),
   );
+  // An empty `devices` list means all devices. Without `speak`, the topic permissions decide instead.
   const keepsDevices =
     after.devices.length === 0 || (before.devices.length > 0 && includesAll(after.devices, before.devices));
   const keepsSpeak =
@@ -111,6 +114,7 @@ function includesAll(wide: readonly string[] = [], narrow: readonly string[] = [
   return narrow.every((name) => names.has(name));
 }
 
+/** Returns the grant for a list of names, where `*` matches all, or `undefined` for an empty list. */
 function findNameGrant(names: readonly string[] = []): ((name: string) => boolean) | undefined {
   if (names.length === 0) return undefined;
   return names.includes('*') ? always : (name) => names.includes(name);
@@ -133,6 +137,7 @@ function findConsumeGrant(names: readonly string[] = []): Grants['consume'] {
 /** Matches against the pattern strings without compiling them, so all accounts of a role share the same strings. */
 function findTopicGrant(patterns: readonly string[]): ((topic: string) => boolean) | undefined {
   if (patterns.length === 0) return undefined;
+  // `measurePattern` is called only to validate each pattern.
   for (const pattern of patterns) measurePattern(pattern);
   return (topic) => {
     if (findTopicError(topic) !== undefined) return false;

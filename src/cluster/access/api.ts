@@ -63,7 +63,7 @@ export interface Rights {
   readonly quotas?: Quotas | undefined;
 }
 
-/** The permissions for programs that use the HTTP API. `Rights` contains only those that are not empty. */
+/** The permissions for programs that use the HTTP API. A `Rights` object omits those whose list is empty. */
 export const programPermissions = ['append', 'start', 'work', 'consume', 'provide', 'join'] as const;
 
 /** An account with one of these permissions is meant to use the console or its HTTP API. */

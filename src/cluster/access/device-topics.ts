@@ -1,7 +1,7 @@
 /**
- * The part after `{product}/{device}/` in the MQTT topics of the JSON protocol. A trailing slash means that a name
- * follows. The protocol and the permission `devices` both read this table, so a new topic is automatically in the scope
- * of its device.
+ * The part after `{product}/{device}/` in the MQTT topics of the built-in JSON device protocol. A trailing slash means
+ * that a name follows. A device sends requests on `ask` and gets their responses on `answer`. The protocol and the
+ * check of the permission `devices` both read this table, so a new topic is automatically restricted to its device.
  */
 export const deviceTopics = {
   report: 'report',

@@ -38,8 +38,8 @@ export interface Subjects {
   /** Join the consumer `stream/consumer`. */
   readonly consume: string;
   /**
-   * Serve a service as a worker. Unlike the instance of an edge, such an instance ranks equally with those of the
-   * nodes.
+   * Serve a service as a worker. Callers choose such an instance as readily as one on a node, which is not so for the
+   * instance of an edge.
    */
   readonly provide: string;
   /** Join the named bus group. */
@@ -53,8 +53,8 @@ export interface Subjects {
   /** Publish over the link of an edge. Unlike `publish`, this includes the status events of the edge's own nodes. */
   readonly 'edge-publish': string;
   /**
-   * Store a record in a stream that collects from this principal. `isAskedFor` is true if a source of that stream names
-   * the topic by more than wildcards. `value` is needed only for an alarm.
+   * Store a record in a stream that collects events from this principal, usually an edge. `isAskedFor` is true if the
+   * stream's configuration names the topic explicitly, and not only by wildcards. `value` is needed only for an alarm.
    */
   readonly record: { readonly topic: string; readonly isAskedFor: boolean; readonly value?: unknown };
   /** Send messages on behalf of a device. */

@@ -164,6 +164,7 @@ export class GuessLimit {
     const held = this.#findThrottledKey(login, keys);
     if (held === undefined) return true;
     const { way } = login;
+    // An expired token is reported as a wrong secret, not as throttled, so that its client fetches a new one.
     if (keys.isExpired) {
       this.#count(way, 'wrong');
       if (this.#auditedThrottles.take(held, this.#deps.clock.now())) this.#audit(login, 'unauthorized');
@@ -192,6 +193,7 @@ export class GuessLimit {
     const now = this.#deps.clock.now();
     const secretKey = login.secret && this.#secretKey(login, keys);
     if (id !== undefined) this.#countForId(id, secretKey, now);
+    // A repeated wrong secret is audited at most once a minute, and is not counted as a guess again.
     const auditedAt = secretKey === undefined ? undefined : this.#wrongSecrets.get(secretKey);
     if (auditedAt !== undefined && now < auditedAt + minuteMs) return;
     this.#audit(login, 'unauthorized');
@@ -299,6 +301,7 @@ export class GuessLimit {
       pair,
       client: client === undefined ? client : `${pair} ${hashText(client, this.#seed)}`,
       isExpired,
+      // Dropping two bits makes the hashes small integers, which V8 stores without allocating.
       id: id === undefined ? id : { name: id >>> 2, pair: hashText(address, id) >>> 2 },
     };
   }
@@ -352,7 +355,7 @@ class MinuteCounts<Key> {
 function findTokenExpiryMs(secret: Uint8Array): number {
   if (secret.length <= 64 || secret.length > tokenBytesMax) return Infinity;
   const [, claims = ''] = /^eyJ[\w-]+\.([\w-]+)\.[\w-]+$/.exec(bytesToText(secret)) ?? [];
-  // No Base64 has such a length.
+  // No Base64 string has such a length, and decoding it would throw.
   if (claims.length % 4 === 1) return Infinity;
   const json = bytesToText(base64ToBytes(claims.replaceAll('-', '+').replaceAll('_', '/')));
   return Number(/"exp" ?: ?(\d+)/.exec(json)?.[1] ?? Infinity) * 1000;

@@ -9,6 +9,7 @@ export type WatchHeap = (listener: (reading: HeapReading) => void) => Unlisten;
 
 /** A connection from outside the cluster. Links between nodes are not included. */
 export interface OutsideConnection {
+  /** The party that is charged for this connection's memory. */
   readonly payer: Payer;
   /** Heap bytes charged to this connection. */
   readonly bytes: number;
@@ -29,7 +30,7 @@ const closedForHeapMessage = 'the node is near its heap limit, and closes connec
 
 /** How long the selected owners are refused after a step, because disconnected clients reconnect immediately. */
 const refuseMs = 10_000;
-/** Connections closed per batch. Batches are small, because each close can publish a will. */
+/** Connections closed per batch. Batches are small, because each close can publish an MQTT will message. */
 const closedPerTurn = 50;
 const pauseMs = 10;
 

@@ -46,6 +46,7 @@ export function findHeapShares(
   { all, stored, left }: HeldBytes,
 ): HeapShares {
   const own = Math.max(all, Math.min(liveBytes, all + left));
+  // An old reading may include garbage, so it is no evidence that the rest of the process uses anything.
   const others = isOld === true ? 0 : Math.max(0, liveBytes - own);
   const capacity = Math.max(limitBytes - others, findOwnerBytesMin(limitBytes));
   return { used: own / capacity, withCopies: (own + stored) / capacity };

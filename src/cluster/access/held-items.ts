@@ -76,6 +76,7 @@ export class HeldItems {
     this.#count(0);
   }
 
+  /** Adjusts the charge to cover `bytes`. If a larger charge is refused, it restores the old one and throws. */
   #count(bytes: number): void {
     const before = this.#countedBytes;
     const needed = bytes < stepBytes ? 0 : Math.ceil(bytes / stepBytes) * stepBytes;

@@ -58,6 +58,7 @@ export class LateHandlers {
   findRefusal(work: LateWork): ClusterError | undefined {
     const own = this.#byOwner.get(work.owner) ?? 0;
     const isFull = !work.isBuiltIn && this.#totalBytes >= this.#allBytesMax;
+    // While the total is exhausted, only owners that hold almost nothing (`smallBytes`) are admitted.
     const fits = isFull ? own + this.#weigh(work, smallBytes) <= smallBytes : own < this.#ownerBytesMax;
     if (fits) return undefined;
     const why = `handlers for which no caller waits take too much of the heap, so ${work.owner.slice(0, 100)} must wait for their end`;

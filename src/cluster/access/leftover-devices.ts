@@ -74,6 +74,7 @@ export class LeftoverDevices {
     if (((marks[at] ?? 0) & bit) !== 0) return;
     marks[at] = (marks[at] ?? 0) | bit;
     add(this.#recent, owner, bytes, 1);
+    // A device that was also seen in the earlier period moves to the recent one, so that it counts once.
     if (((this.#earlier.marks?.[at] ?? 0) & bit) !== 0) add(this.#earlier, owner, bytes, -1);
   }
 

@@ -10,6 +10,7 @@ import type { Tenant } from './tenant.js';
 import { ClusterTopics } from './topic-owners.js';
 import { findTenant, readLoginName, toClusterName } from '../../base/tenant-names.js';
 
+/** The default of `hasHistory`, which is the restrictive answer until the history feature replaces it. */
 const mayHaveHistory = (): boolean => true;
 
 /**
@@ -29,8 +30,8 @@ export class LiveAccess implements Access {
   hasHistory = mayHaveHistory;
   readonly #names: Set<string>;
   /**
-   * Topic prefixes of edge accounts. A prefix stays after its account is deleted, because that edge's events may still
-   * be in flight.
+   * Topic prefixes of the accounts of edges, which are nodes at other sites. A prefix stays after its account is
+   * deleted, because that edge's events may still be in flight.
    */
   readonly #edgePrefixes = new Set<string>();
   readonly #added = new Map<string, FixedAccess>();
@@ -138,6 +139,7 @@ export class LiveAccess implements Access {
 
   principalOf(account: string, entryPoint?: 'translates-tenants'): Principal {
     const principal = this.#principals.get(account) ?? this.#createPrincipal(account);
+    // The account of a tenant gets no grants at an entry point that does not translate the tenant's names.
     if (principal.scope.tenant === undefined || entryPoint !== undefined) return principal;
     return new Principal({ name: account, grants: {}, revoked: principal.revoked });
   }
@@ -155,6 +157,7 @@ export class LiveAccess implements Access {
     const tenant = this.findTenantOf(name);
     const isTenantMissing = tenant === undefined && readLoginName(name).tenant !== undefined;
     if (!this.#names.has(name) || isTenantMissing) return new Principal({ name, grants: {}, revoked });
+    // A tenant has a `phase` only while it is not active, for example when it is suspended.
     if (this.mustChangePassword(name) || tenant?.phase !== undefined) {
       return new Principal({ name, grants: {}, scope: { tenant }, revoked });
     }
@@ -214,6 +217,8 @@ function findRevocation(
   const describeLogin = (source: FixedAccess): string =>
     `${source.keyOf(account)?.join()} ${source.passwordOf?.(account)} ${source.prefixOf?.(account)} ${source.mustChangePassword?.(account)}`;
   const [earlier, later] = [before.rightsOf(account), after.rightsOf(account)];
+  // If credentials changed or a permission was removed, delayed wills are dropped, and stored sessions are checked
+  // against the new permissions.
   if (describeLogin(before) !== describeLogin(after) || !hasAllPermissions(later, earlier)) {
     return { why, keepsSessions: true, endsWills: true, findRights: findPermissions };
   }

@@ -21,8 +21,9 @@ export interface MemoryReading {
 /** The memory pressure that queued payloads cause. */
 export interface QueuePressure {
   /**
-   * How full the memory is. `withCopies` includes `reserveShare`, and decides when publishers are refused; `used`
-   * decides when messages are dropped. The thresholds are the same as for the heap.
+   * How full the memory is, as two fractions that are compared with the same thresholds as the heap's. `withCopies` is
+   * the higher one: here it includes `reserveShare`, and decides when publishers are refused. `used` decides when
+   * messages are dropped.
    */
   readonly shares: HeapShares;
   /** The thresholds apply only to owners with at least this many queued bytes. */
@@ -52,7 +53,8 @@ export function findQueuePressure(memory: MemoryReading, owners: Queues): QueueP
   if (largestBytes < bytesMin) return undefined;
   const share = memory.residentBytes / memory.limitBytes;
   // The memory can be full before a queue counts as large, and its publishers are refused only from then on. Let such a
-  // queue grow by the reserve before messages are dropped.
+  // queue grow by the reserve before messages are dropped, unless usage has reached `lastShare`, the last threshold
+  // before a crash.
   const isInReserve = Math.min(largestBytes, memory.externalBytes) < bytesMin + memory.limitBytes * reserveShare;
   const used = isInReserve && share < lastShare ? 0 : share;
   return { shares: { used, withCopies: share + reserveShare }, queuedMin: Math.max(bytesMin, largestBytes / 2) };

@@ -73,6 +73,7 @@ export class Principal {
   /** The key under which the principal's resource usage is counted. */
   readonly owner: string;
   readonly quotas: OwnQuotas;
+  /** The name of the principal's tenant, a customer who shares the cluster and sees only its own names. */
   readonly tenant: string | undefined;
   /** The login's own counts and quotas. Set only within a tenant, where `owner` is the tenant. */
   readonly part: Payer | undefined;
@@ -182,11 +183,13 @@ export class Principal {
   }
 }
 
+/** The shared empty default for scope and quotas. Comparing with it by identity is a fast test for "no scope". */
 const none = Object.freeze({});
 
 /**
  * The restrictions that no permission can override. For each action, returns the subject in the form that the
- * principal's permissions use, or `undefined` to refuse it.
+ * principal's permissions use, or `undefined` to refuse it. The `has…` functions check whether the scope includes
+ * something. An *edge* is a node at another site that connects to this cluster, its *hub*.
  */
 const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Principal) => Subjects[A] | undefined } = {
   publish: (topic, principal) => (isReport(topic, principal) ? undefined : findWritable(topic, principal)),
@@ -195,6 +198,7 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   subscribe: (topic, { scope }) => (hasTopic(scope, topic) ? topic : undefined),
   receive: (event, principal) => {
     const [{ scope }, { topic, value }] = [principal, event];
+    // An event about an MQTT client needs that client's device in scope, or the permission to view all clients.
     return hasTopic(scope, topic, value) && (hasClient(scope, topic, value) || seesClients(principal))
       ? event
       : undefined;
@@ -212,14 +216,15 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   manage: (area) => area,
   edge: (name) => name,
   'edge-publish': (topic, principal) => (isTenantReport(topic, principal) ? undefined : findWritable(topic, principal)),
-  // A hub may collect the audit logs of its edges, which are on a system topic. A record is stored and not published,
-  // so no node acts on it.
+  // A hub may collect the audit logs of its edges, which are on a system topic, if its stream names that topic
+  // explicitly (`isAskedFor`). A record is stored and not published, so no node acts on it.
   record: (record, { scope }) => {
     const isClosed = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
     return !isClosed && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
   },
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
   'take-over': (request, { scope }) => (hasDevice(scope, request.device) ? request : undefined),
+  // A client id must not look like the cluster-wide name of a tenant's client.
   'mqtt-session': (clientId) => (findTenant(clientId) === undefined ? clientId : undefined),
   'mqtt-publish': (topic, { scope }) => (isSystemMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic)),
   'mqtt-subscribe': (request, { scope }) => {

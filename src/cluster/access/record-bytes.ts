@@ -91,6 +91,7 @@ export class RecordBytes {
   }
 
   hasCapacity({ tenant, bytes, isAcknowledged }: RecordGrowth): boolean {
+    // A tenant with less than half the bytes of the largest is limited last.
     if ((this.#tenants.get(tenant) ?? 0) < this.#largestBytes / 2) return this.#share < sharesMax.others;
     if (bytes <= smallBytes) return this.#share < sharesMax.small;
     return this.#share < (isAcknowledged ? sharesMax.acknowledged : sharesMax.asked);
@@ -104,6 +105,7 @@ export class RecordBytes {
 function shareOf({ bytes, bytesMax }: RecordCapacity, ownedBytes: number): number {
   const [share, owned] = [bytes / bytesMax, ownedBytes / bytesMax];
   if (owned < ownedShares.some) return 0;
+  // `lastShare` is the last threshold before the process runs out of memory. From there on the cap does not apply.
   return owned < ownedShares.main && share < lastShare ? Math.min(share, sharesMax.asked) : share;
 }
 

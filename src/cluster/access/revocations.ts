@@ -18,13 +18,13 @@ export interface Revocation {
    */
   readonly keepsSessions: boolean;
   /**
-   * Whether the remaining sessions lose their delayed wills, which someone who no longer has the permission may have
-   * set.
+   * Whether the remaining sessions lose their delayed MQTT will messages, which may have been set by someone who no
+   * longer has the permission.
    */
   readonly endsWills?: boolean;
   /**
-   * Set if the application on this node has replaced a secret. One of its hooks may do that for the very login that it
-   * is checking.
+   * Set if the application on this node has replaced a secret. Its authentication hook may do that while it checks a
+   * login, and that login must then not be revoked; see `afterHook`.
    */
   readonly isByProgram?: boolean;
   /** Set if only an old secret has expired. Logins whose secret was created at or after this time are not revoked. */
@@ -50,9 +50,9 @@ export interface LateChange {
 }
 
 /**
- * Age above which a change counts as late. A device change waits one second for each node; this is half of that, and
- * the other half is a margin for a slow clock. A change that arrives sooner revokes everything without comparing
- * clocks, so a login from just before it is never mistaken for a later one.
+ * Age above which a change counts as late. Whoever changes a device waits one second for each node to apply the change;
+ * this is half of that, and the other half is a margin for a slow clock. A change that arrives sooner revokes
+ * everything without comparing clocks, so a login from just before it is never mistaken for a later one.
  */
 const timelyMs = 500;
 
@@ -191,6 +191,10 @@ function exempts({ sparesSinceMs = Infinity }: Revocation, secretSinceMs = -Infi
   return secretSinceMs >= sparesSinceMs;
 }
 
+/**
+ * The signal of one login. It stores nothing in `Revocations` until somebody listens, and instead looks up its name
+ * when it is read.
+ */
 class NameSignal implements RevokedSignal {
   readonly #all: Revocations;
   readonly #name: string;

@@ -91,6 +91,7 @@ export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean 
       topic.slice(prefix.length),
       value,
     );
+  // The topic must pass as it is, and also without each edge prefix with which it begins.
   return isTopicAllowed(scope, devices, topic, value) && listEdgePrefixes(scope, topic).every(hasBelow);
 }
 
@@ -176,6 +177,7 @@ export function findOwnFilter(
   { filter, group }: Subjects['mqtt-subscribe'],
 ): Subjects['mqtt-subscribe'] | undefined {
   const levels = filter.split('/');
+  // Consume the levels of the prefix. Only an unshared subscription may cover them with a wildcard.
   for (const prefixLevel of prefix.split('/').slice(1)) {
     if (group === undefined && levels[0] === '#') break;
     const level = levels.shift();
@@ -189,7 +191,10 @@ export function findOwnFilter(
 function hasGroupFilter(devices: DeviceSet, levels: readonly string[], topics: Scope['topics']): boolean {
   const [filter, protocols] = [levels.join('/'), topics?.protocols ?? []];
   if (!protocols.every((protocol) => protocol.listDevices(filter).every((device) => devices.has(device)))) return false;
+  // `claims` is true if a protocol says that the topic is its own, so that the JSON protocol's layout does not apply.
   if (!levels.includes('#') && protocols.some((protocol) => protocol.claims(filter))) return true;
+  // The JSON protocol uses `product/id/kind`, with the kinds in `deviceLevels`. A `#` that covers the kind counts as
+  // `+`.
   const kind = levels.includes('#') && levels.length <= 3 ? '+' : (levels[2] ?? '');
   return (kind !== '+' && !deviceLevels.has(kind)) || devices.has(`${levels[0]}/${levels[1]}`);
 }
@@ -205,6 +210,8 @@ function hasMqttTopic({ topics }: Scope, devices: DeviceSet, topic: string): boo
     const device = protocol.findDevice(topic);
     if (device !== undefined && !devices.has(device)) return false;
   }
+  // The JSON protocol uses `product/id/kind`, with the kinds in `deviceLevels`. That layout applies unless another
+  // protocol `claims` the topic as its own.
   const [product, id, kind = ''] = topic.split('/', 3);
   if (!deviceLevels.has(kind) || devices.has(`${product}/${id}`)) return true;
   return topics?.protocols.some((protocol) => protocol.claims(topic)) === true;

@@ -15,6 +15,7 @@ import { toOwnName } from '../../base/tenant-names.js';
 
 /** Checks whether a bus topic is reserved, so that only nodes may write to it. */
 export function isSystemTopic(topic: string): boolean {
+  // `isNoteTopic` covers the topics on which nodes report commands and alarms to a device history.
   return (
     /^\/(?:audit\/console|scalebus|mqtt\/(?:\$|%24)SYS|rule\/[^/]+\/paused)(?:\/|$)/.test(topic) || isNoteTopic(topic)
   );
@@ -23,7 +24,7 @@ export function isSystemTopic(topic: string): boolean {
 /**
  * Checks whether a topic carries the status events that nodes publish about a device or MQTT client, also inside a
  * tenant. Other nodes act on these events, so no login may publish them. Only the link of an edge forwards those of
- * another cluster, and it marks them.
+ * another cluster, and it marks them with `viaHeader`.
  */
 export function isReportTopic(topic: string): boolean {
   return reportTopics.test(topic);

@@ -35,6 +35,7 @@ export function toPublishedTopic(tenant: string, topic: string): string {
  */
 export function toClusterPatterns(tenant: string, patterns: string | readonly string[]): string[] {
   return [patterns].flat().map((pattern) => {
+    // Called only to validate the pattern.
     measurePattern(pattern);
     return `${busRootOf(tenant)}${pattern.startsWith('/') ? '' : '/'}${pattern}`;
   });

@@ -18,7 +18,7 @@ export const tenantWaitingMax = 50_000;
  * would fill the space that the next needs to drain it.
  */
 export interface TenantWaiting {
-  /** Events with a deadline that no sink has accepted yet. */
+  /** Events that wait for delivery, with a deadline, and that no sink has accepted yet. */
   readonly deliveries: { count: number };
   /** Events in stateless rules whose outputs are not stored yet. */
   readonly openEvents: { count: number };

@@ -66,5 +66,6 @@ export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Pay
     .filter((name) => part?.quotas[name] !== undefined)
     .map((name) => [name, Number.POSITIVE_INFINITY]);
   const quotas: Quotas = { ...Object.fromEntries(counted), ...tenant.quotas };
+  // The owner is the tenant's name prefix without its final dot, such as `tenant--acme`.
   return { owner: toClusterName(tenant.name, '').slice(0, -1), tenant: tenant.name, quotas, part };
 }

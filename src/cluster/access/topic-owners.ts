@@ -63,6 +63,7 @@ export class TopicOwners {
 
   constructor(owners: readonly TopicOwner[]) {
     for (const { topic, device, isAnnounced } of owners) {
+      // `product/*` is stored as `product/`, the form in which `findDevice` returns an unknown id.
       if (isAnnounced === true) this.#announced.set(topic, device.replace(/^([^/]*\/)\*$/, '$1'));
     }
     const declared = owners.filter(({ isAnnounced }) => isAnnounced !== true);
@@ -132,8 +133,10 @@ export class TopicOwners {
     for (const entry of this.#entries) {
       if (!filtersOverlap(entry.filter, filter)) continue;
       const found = entry.pattern.exec(filter);
+      // A placeholder that the filter covers with a wildcard stays unknown.
       const names = Object.entries(found?.groups ?? {}).filter(([, value]) => !/[+#]/.test(value));
       devices.push(entry.device.render(Object.fromEntries(names)));
+      // This entry matches every topic of the filter, so no later entry can apply.
       if (found !== null && matchesFilter(entry.filter, filter)) break;
     }
     return devices;
@@ -241,12 +244,14 @@ class DeviceTemplate {
     return `${product}/${product === '' ? '' : id}`;
   }
 
+  /** Checks whether the template, filled with `names`, covers the device. */
   has(device: string, names: Names): boolean {
     const own = this.render(names);
     if (this.isSingleDevice) return own === device;
     return this.#parts[0] === '*' || (this.#parts[1] === '*' && device.startsWith(own));
   }
 
+  /** The inverse of `render`: returns the placeholder values for a device, or `undefined` if it does not fit. */
   match(device: string): Names | undefined {
     const found = this.#pattern.exec(device);
     return found === null ? undefined : Object.fromEntries(this.#names.map((name, at) => [name, found[at + 1]]));
@@ -274,6 +279,7 @@ export function templateToFilter(template: string): string {
 /** Returns a regular expression for the topics of a template, with a named group for each placeholder. */
 export function templateToPattern(template: string): RegExp {
   const levels = template.split('/').map(levelToPattern);
+  // As in MQTT, a final `#` also matches its parent level.
   return new RegExp(`^${levels.join('/').replace(/\/\.\*$/, '(?:/.*)?')}$`, 's');
 }
 

@@ -44,7 +44,9 @@ export interface UsageDeps {
 
 /** The resource counts of one owner. */
 interface Tally extends Record<HeldKind, number> {
+  /** Number of open holdings. */
   holdings: number;
+  /** Estimated heap bytes of all holdings. */
   bytes: number;
   /** The part of `bytes` that queued messages use. */
   queueBytes: number;
@@ -219,6 +221,7 @@ export class Usage {
   #chargeRequest(payer: Payer, bytes: number): () => void {
     const { owner } = payer;
     const holding = this.open(payer);
+    // An amount of 0 charges only the bytes, and counts no connection.
     holding.add('connections', 0, bytes);
     this.#requests.add(owner, bytes);
     return () => {
@@ -300,6 +303,8 @@ export class Usage {
     const { withCopies } = this.#readShares();
     if (this.#findMemoryShares(owner).withCopies >= share) return true;
     if (withCopies < share || this.#heap === undefined) return false;
+    // The queues must have the minimum size at which refusing helps (a largest size of 0 tests only that), and the
+    // owner must be among the largest.
     return isLargeOwner(queueBytes, 0, this.#heap) && this.#isLarge(owner);
   }
 
@@ -336,9 +341,9 @@ export class Usage {
   }
 
   /**
-   * Like `findRefusal`, for a message that is queued in a client's session. While all publishers are made to wait, the
-   * message may also use the capacity that is reserved for the replicas of other nodes. With `holdsIndefinitely`, that
-   * wait has no time limit.
+   * Like `findRefusal`, for a message that is about to be queued in a client's session, where a refusal drops it. While
+   * all publishers are made to wait, the message may also use the capacity that is reserved for the replicas of other
+   * nodes. With `holdsIndefinitely`, that wait has no time limit.
    */
   findLastRefusal(payer: Payer, bytes: number, holdsIndefinitely: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
@@ -349,7 +354,8 @@ export class Usage {
 
   /**
    * Like `findLastRefusal`, for a strict session, which favours consistency over availability. Its publishers are
-   * refused much earlier, so a message that still arrives is already acknowledged, or is a will.
+   * refused much earlier, so a message that still arrives is already acknowledged, or is an MQTT will, which has no
+   * publisher to refuse.
    */
   findStrictRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);

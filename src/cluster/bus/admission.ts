@@ -111,6 +111,7 @@ export interface AdmissionDeps {
 
 const kinds = { subscribe: 'subscription', respond: 'responder' } as const;
 
+/** Whether a subscription needs a dedicated lane. The option `broker` means that it accepts events from other nodes. */
 function hasLane(options: ResolvedSubscribeOptions): boolean {
   return options.broker && hasOwnLane(options);
 }

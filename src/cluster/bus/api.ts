@@ -10,7 +10,10 @@ import type { CancelToken } from '../../base/cancel.js';
 import type { ClusterError } from '../../base/errors.js';
 import type { Tracing } from '../../io/metrics/tracing.js';
 
-/** The event bus as gateways, rules and guests see it. The public `EventBus` adds the RxJS forms. */
+/**
+ * The event bus as device gateways, rules and tools such as the command line see it. The public `EventBus` adds the
+ * RxJS forms.
+ */
 export interface BusApi {
   /** Present while this node records tracing spans. */
   readonly tracing?: Tracing | undefined;
@@ -70,8 +73,8 @@ export interface BusEvent<T = unknown> {
 }
 
 /**
- * Handles an event. If it returns a promise, priorities, credit and `handled` confirmations wait for it. Other return
- * values are ignored.
+ * Handles an event. If it returns a promise, later priorities, flow control and `handled` confirmations wait for it.
+ * Other return values are ignored.
  */
 export type EventHandler = (event: BusEvent) => unknown;
 
@@ -133,6 +136,7 @@ export interface Receipt {
 
 /** The result of a confirmed publish. */
 export interface ConfirmReport extends Receipt {
+  /** The nodes that have confirmed. */
   readonly confirmed: readonly string[];
   /**
    * Nodes that did not confirm in time, and why. Such a node may still have received the event, and if `resent` is
@@ -232,8 +236,11 @@ export interface OnlyValues {
 
 /** Events for this node that never arrived. `to` is `undefined` when their number is unknown. */
 export interface Gap {
+  /** The publishing node. */
   readonly node: string;
+  /** Identifies one run of that node. It is higher after each restart. */
   readonly epoch: number;
+  /** Sequence number of the first missing event. */
   readonly from: number;
   readonly to: number | undefined;
 }

@@ -34,12 +34,14 @@ export class Audience implements BusAudience {
     if (this.#deps.isObserved()) return false;
     const { topic, match } = this.#deps.delivery.find(rawTopic);
     const ownPart = own && SubscriptionHandle.partOf(own);
+    // `match.own` has this node's matching subscriptions: `plain` those outside groups, and `groups` the others.
     const areAllExcluded = match.own.plain.every(
       (one) => one === ownPart || (one.options.id !== undefined && subscriptions.includes(one.options.id)),
     );
     if (!areAllExcluded || topic !== rawTopic) return false;
     const outlet = this.#deps.outlet();
     const route = outlet?.find(topic);
+    // `isElecting` is true if some group that is not excluded, on any node, would choose a member for the event.
     if (isElecting(match.own.groups, route, { exceptGroups: groups })) return false;
     return route === undefined || outlet?.hasReceivers(route, subscriptions) !== true;
   }

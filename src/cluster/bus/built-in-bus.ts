@@ -14,8 +14,9 @@ export type FeatureBus = EventBus & { readonly bypass: BusBypass };
  */
 export function createBuiltInBus(bus: FeatureBus): FeatureBus {
   const mark = { [builtIn]: true };
-  // Sending normally strips the header with the `meta` of a request context, on a node that does not use contexts. The
-  // mark preserves it for an event that a feature only relays, such as one from `publishAt`.
+  // A node that does not use request contexts normally strips their metadata header from what it sends. Marking the
+  // options as built in preserves the header for an event that a feature only relays, such as a delayed one from
+  // `publishAt`.
   const relay = <Options extends PublishOptions>(options: Options | undefined): Options | undefined =>
     options?.headers?.[metaHeader] === undefined ? options : { ...options, ...mark };
   return {

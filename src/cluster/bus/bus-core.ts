@@ -116,10 +116,12 @@ export class BusCore implements EventBus {
   readonly #stopListeners = new Listeners<string>();
   readonly #subscribers = new Set<Subscriber>();
   readonly #admission: Admission;
+  /** Tells `publishFrom` whether the subscribers of a topic can take more events. */
   readonly #capacity: SourceCapacity;
   /** Deadlines of confirmed publishes. */
   readonly #deadlines: TimerWheel;
   readonly #confirmDeps: ConfirmDeps;
+  /** The services that all subscriptions and responders of this bus share. */
   readonly #host: SubscriberHost;
   readonly #subscriberOwner: SubscriptionOwner<Subscriber>;
   readonly #responderOwner: SubscriptionOwner<Responder>;
@@ -485,6 +487,8 @@ export class BusCore implements EventBus {
     const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
     const hook = (given: EventHandler): EventHandler =>
       hookHandler(this.#hooks, this.#inContext(given, resolved, order), resolved.id ?? String(order));
+    // Two internal options: `aroundDelivery` wraps the handler outside the hooks, and `awaited` is an alternative
+    // handler for events whose result somebody waits for.
     const hooked = options[aroundDelivery]?.(hook(handler)) ?? hook(handler);
     const withHook = resolved.awaited === undefined ? resolved : { ...resolved, awaited: hook(resolved.awaited) };
     const setup = { options: withHook, order, filter, onEnd, meter };
@@ -558,6 +562,7 @@ export class BusCore implements EventBus {
     this.#admission.leave('respond', responder.options);
   }
 
+  /** Calls `done` once all peers know this node's current subscriptions. Returns a function that cancels the wait. */
   #whenKnown(done: () => void): () => void {
     if (this.#outlet !== undefined) return this.#outlet.whenKnown(done);
     done();

@@ -1,3 +1,8 @@
+/**
+ * Declares the metrics of the event bus. The comments on them appear in the reference manual, and name the callback or
+ * result through which a program learns of the same events. A *copy* is one event on its way to one other node.
+ */
+
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
 

@@ -37,6 +37,7 @@ export interface BusRequestsDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly self: NodeId;
+  /** The connection of the bus to other nodes. `undefined` in a bus without a cluster. */
   readonly outlet: Outlet | undefined;
   readonly hooks: BusHooks;
   readonly checkValues: boolean;
@@ -206,6 +207,7 @@ export class BusRequests {
     const remote = this.#deps.outlet?.findResponders(topic) ?? [];
     const healthy = remote.filter(({ isSuspect }) => !isSuspect);
     const targets = this.#targetsAmong(healthy, topic, evaluated, options);
+    // A target with a `question` must be probed first. One without it is certain to serve the topic.
     if (healthy.length === remote.length || targets.some(({ question }) => question === undefined)) return targets;
     // A suspected node is usually just slow, so do not report `no-responders` without trying it.
     return this.#targetsAmong(remote, topic, evaluated, options);
@@ -223,6 +225,7 @@ export class BusRequests {
     const headers = options.headers ?? noHeaders;
     const winners = this.#elect(topic, key, remote, options.exceptGroups ?? []);
     const here = this.#choose(topic, { foreign: false, plain: true, groups: winners.get(self.name) ?? [], key });
+    // The value in encoded form, if the caller already has that.
     const packed = options[packedOption];
     const timeoutMs = options.timeoutMs ?? requestTimeoutMs;
     const event = new SharedEvent(topic, evaluated, { headers, source: self.name, expiresAt: undefined, packed });
@@ -248,6 +251,7 @@ export class BusRequests {
   #choose(topic: string, selection: LocalSelection): readonly Responder[] {
     const matching = this.#trie
       .find(topic)
+      // The option `broker` accepts requests from other nodes, and `local` those of this node.
       .match.filter((responder) => (selection.foreign ? responder.options.broker : responder.options.local))
       .filter((responder) => responder.filter.only === undefined || responder.filter.accepts(topic));
     const chosen = selection.plain ? matching.filter((responder) => responder.options.group === undefined) : [];
@@ -307,6 +311,10 @@ interface LocalSelection {
   readonly key: string;
 }
 
+/**
+ * Creates the target for a remote node. `ask` sends the request. `question` sends the probe, and is present if the
+ * node's responders may not serve this topic (`isUnsure`).
+ */
 function toTarget(outlet: Outlet, responder: RemoteResponder, request: BusRequest): RequestTarget {
   const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.sendRequest(responder, request, sink) };
   if (!responder.isUnsure || request.groups.length > 0) return target;
@@ -376,7 +384,8 @@ function mergeResponders(
     ),
   );
   return {
-    // Each unit of credit goes to the responder of the oldest response that has not been credited yet.
+    // The requester grants credit for further responses as it reads them. Each unit goes to the responder of the oldest
+    // response that has not been credited yet.
     request: (count) => {
       for (const index of order.splice(0, count)) sources[index]?.request(1);
     },

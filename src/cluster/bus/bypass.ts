@@ -60,8 +60,8 @@ export interface SinkOptions {
 }
 
 /**
- * Chooses the groups and subscriptions to skip. It gets the event after the hooks and before any subscription, with its
- * topic in normal form.
+ * Chooses the groups and subscriptions to skip. It gets the event as a `Draft`: after the hooks have run and before any
+ * subscription gets it, with its topic in normal form.
  */
 export type ChooseBypassed = (draft: Draft) => Bypassed;
 

@@ -75,6 +75,7 @@ export class BusDrain {
   #closeToPeers(): void {
     for (const part of this.#subscribers) {
       const { group } = part.options;
+      // `hasOwnLane` is true for a subscription with `overflow: 'block'`, which gets remote events on its own channel.
       if (group === undefined && !hasOwnLane(part.options) && !part.stopped) this.#core.delivery.keepLocal(part);
     }
   }
@@ -139,6 +140,7 @@ function countRunning(part: Subscriber | Responder): number {
   return part.inFlight - countStreams(part);
 }
 
+/** Counts finished work. An open response stream counts as finished, because the drain does not wait for it. */
 function countEnded(part: Subscriber | Responder): number {
   return part.handled + part.failed + part.dropped + countStreams(part);
 }

@@ -190,10 +190,12 @@ export class ClusterOutlet implements Outlet {
 
   send(message: Outgoing): SendResult {
     const { route, bypassed } = message;
+    // Without a route, the event goes only to `message.winners`, the nodes that were chosen for groups.
     const { peers, lanes } = route === undefined ? winnersOnly : withoutBypassed(this.#asRoute(route), bypassed);
     if (peers.length === 0 && lanes.length === 0 && message.winners === undefined) return nothingSent;
     let event: OutEvent | undefined;
     try {
+      // A *basic* peer runs a release that needs a simpler encoding, which is then produced too.
       event = this.#events.encode(message, this.#peers.hasBasicPeers);
     } catch (error) {
       this.#onUnsendable(message.topic, error);
@@ -203,6 +205,10 @@ export class ClusterOutlet implements Outlet {
     return result;
   }
 
+  /**
+   * Fast path of `send`, for a route that has only shared lanes and no groups. Returns the number of peers that
+   * accepted the event.
+   */
   sendPlain(route: Route, topic: string, value: unknown, extras?: PlainExtras): number {
     const own = this.#asRoute(route);
     let event: OutEvent;
@@ -293,6 +299,7 @@ export class ClusterOutlet implements Outlet {
     this.#interest.remove(responder, 'requests');
   }
 
+  /** Calls `done` once every peer has this node's current interest rows. Returns a function that cancels the wait. */
   whenKnown(done: () => void): () => void {
     const revision = this.#interest.flush();
     let end: Unlisten | undefined;
@@ -353,10 +360,12 @@ export class ClusterOutlet implements Outlet {
 
   #accept(incoming: IncomingStream): StreamSink {
     const { stream } = incoming;
+    // The role `stock` is a plain RSocket client, which may not use the bus protocol.
     if (stream.link.peer.role === 'stock' || !this.#isRunning) {
       stream.fail(streamErrorCodes.rejected, emptyBytes);
       return ignoringSink;
     }
+    // A request-stream carries one bus request. Anything else is a lane.
     if (incoming.interaction === 'stream') {
       const origin = { node: this.#deps.self.name, exposeStacks: this.#deps.exposeStacks };
       return serveRequestStream({ ...this.#deps, origin, serve: this.#serveRequest }, incoming);
@@ -512,6 +521,7 @@ function describeInterest(row: PeerInterest): string {
     const { group, patterns } = row.interest;
     return `lossless lane ${row.key}${group === undefined ? '' : ` of group ${group}`}: ${patterns.join(' ')}`;
   }
+  // A negative `index` marks the row that lists exact topics by their hashes.
   return row.index < 0 ? 'exact topics, as hashes' : `${row.text} narrowed to a set of values`;
 }
 

@@ -76,6 +76,10 @@ export function createClusterBus(deps: ClusterBusDeps, options: EventBusOptions 
   return Object.assign(toClusterBus(core, outlet, deps), { forwarding });
 }
 
+/**
+ * Adds the start and shutdown methods to `core`, the local bus. `outlet` is its connection to other nodes: `whenKnown`
+ * waits until all peers know this node's subscriptions, and `isSettled` means that they have acknowledged every event.
+ */
 function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps): ClusterBus {
   const { clock, metrics = noMetrics } = deps;
   const gauges = new LinkGauges(metrics, clock, () => core.links());
@@ -126,6 +130,10 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
 /** How often to check whether peers have acknowledged everything; they do so within 100 ms. */
 const settleCheckMs = 10;
 
+/**
+ * Calls `done` once every subscription and responder has become idle. The barrier is a countdown latch that starts at
+ * one.
+ */
 function whenIdle(core: BusCore, done: () => void): void {
   const barrier = new Barrier();
   for (const part of [...core.subscribers(), ...core.requests.responders()]) {
