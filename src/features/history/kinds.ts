@@ -1,3 +1,9 @@
+/**
+ * Defines the resource kind `history`, so that users can create a history (the stored data of devices) by applying a
+ * document. The resources feature calls these hooks to validate a document, to warn about data that a change would
+ * delete, and to run the history.
+ */
+
 import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import { findTenant, toOwnName } from '../../base/tenant-names.js';
@@ -31,18 +37,24 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       const definition = documentToDefinition(document);
       await checkDatabase(definition, host.parts.clock);
       (await load()).check(definition);
+      // A draft is a document that is checked before its commit. Only a history without a database has its own storage
+      // streams.
       if (document.isDraft === true && definition.database === undefined) await checkStreams(host, definition);
     },
+    // Values that no two documents of a tenant may share, so that each product has only one history.
     claims: (document) => {
       const { products } = documentToDefinition(document);
       return products?.map((product) => `products: ${toOwnName(product)}`) ?? ['products: every other product'];
     },
+    // Describes the data that applying the document would delete. `before` is undefined for a new document, and `after`
+    // for a deleted one.
     findLoss: async ({ before, after }) => {
       if (after === undefined) return undefined;
       const next = documentToDefinition(after);
       if (before !== undefined) return findLoss(toLimits(documentToDefinition(before)), next);
       // A new document may find existing data: from the nodes' `history` option, or from an earlier document that is no
-      // longer known.
+      // longer known. The old limits are then unknown, which `{}` stands for. A history with a database has a bridge
+      // queue, a stream of the reports that wait to be written.
       const stored = (await host.use(streams)).streams;
       const hasQueue = stored.definitionOf(`bridge.${next.name}.history`) !== undefined;
       return hasQueue || listStoredCounts(stored).has(next.name) ? findLoss({}, next) : undefined;
@@ -75,11 +87,19 @@ function findLoss(before: RetentionLimits, after: HistoryDefinition): DataLoss {
   });
 }
 
+/**
+ * Returns the limits beyond which a history deletes data. The queue of a database has such a size limit only if it
+ * drops old messages when it is full.
+ */
 function toLimits({ settings: { keepMs, keepSummariesMs }, database }: HistoryDefinition): RetentionLimits {
   const { bytes = findSizeBytes(defaultQueueSize), whenFull } = database?.queue ?? {};
   return { keepMs, keepSummariesMs, bytes: database === undefined || whenFull === 'refuse' ? undefined : bytes };
 }
 
+/**
+ * Throws if the streams of a history cannot be created: its number of partitions has changed or is not possible in this
+ * cluster, or its tenant has too many histories.
+ */
 async function checkStreams(
   host: FeatureHost,
   { name, tenant, settings: { partitions = 1 } }: HistoryDefinition,

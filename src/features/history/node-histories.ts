@@ -50,9 +50,11 @@ export class NodeHistories implements HistoryStores {
   check({ name, tenant, products, document }: HistoryDefinition): void {
     this.#forgetDeleted();
     const same = this.#slots.get(name)?.definition;
+    // A definition without a `document` comes from the node's `history` option.
     if (same !== undefined && same.document === undefined && document !== undefined) {
       throw new ClusterError('invalid-options', `name: the option history of the nodes has the name ${name}`);
     }
+    // `undefined` stands for "all products that no other history lists".
     for (const product of products ?? [undefined]) {
       const other = (product === undefined ? this.#ofTenant.get(tenant) : this.#ofProduct.get(product))?.definition;
       if (other === undefined || other.name === name) continue;
@@ -77,6 +79,7 @@ export class NodeHistories implements HistoryStores {
     const running = await runStore({ ...definition, owns });
     slot.running = running;
     return {
+      // The reason why the store cannot record at the moment, if any.
       trouble: () => running.trouble?.(),
       stop: async (reason) => {
         if (slot.running === undefined) return;
@@ -104,6 +107,7 @@ export class NodeHistories implements HistoryStores {
     return slot && toNamed(slot);
   }
 
+  /** Lists the histories of a tenant, or all histories if `tenant` is undefined. */
   list(tenant: string | undefined): readonly NamedStore[] {
     this.#forgetDeleted();
     const all = [...this.#slots.values()];

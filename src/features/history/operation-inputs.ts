@@ -66,7 +66,7 @@ export const queryInputs = {
   state: flag('--state <VALUE>', 'the value whose time hoursInState counts; true and all numbers but 0 by default'),
 };
 
-/** The inputs that choose entries. */
+/** The inputs that choose timeline entries: events, commands, connects and alarms. */
 export const entryInputs = {
   ...rangeInputs,
   kind: flag('--kind <KIND>', `${entryKinds.join(', ')}; all by default; can be repeated`, list(choice(entryKinds))),
@@ -88,7 +88,7 @@ export const removedRangeInputs = {
   ...correctionInputs,
 };
 
-/** The inputs that say how a history moves. */
+/** The inputs of `readings mv`, which moves the history of one device to another. */
 export const moveInputs = {
   meter: flag(
     '--meter <PATH>',
@@ -158,6 +158,7 @@ export const pageInputs = {
   limit: optional('maximum number of items, up to 10000; 1000 by default', positiveInteger),
 };
 
+/** The repeatable flags under their singular names. */
 interface Repeated {
   readonly device?: readonly string[];
   readonly label?: readonly string[];
@@ -216,6 +217,7 @@ export function withLongIntegers(points: readonly HistoryWrittenPoint[]): readon
   if (!Array.isArray(points)) return points;
   return points.map((point: HistoryWrittenPoint) => {
     const properties = readField(point, 'properties');
+    // Properties that take too much heap (`isTooHeavy`) are rejected later, so they are not worth copying.
     if (!hasFields(properties) || isTooHeavy(properties)) return point;
     // Copy only if needed, because each new property name in a copy creates a hidden class in V8.
     if (Object.values(properties).every((value) => findLong(value) === undefined)) return point;
@@ -224,12 +226,16 @@ export function withLongIntegers(points: readonly HistoryWrittenPoint[]): readon
   });
 }
 
+/** Parses a string that is a 64-bit integer, which has at most 20 characters. */
 function findLong(value: unknown): bigint | undefined {
   if (typeof value !== 'string' || value.length > 20 || !isLongInteger(value)) return undefined;
   return isLong(BigInt(value)) ? BigInt(value) : undefined;
 }
 
-/** Refuses two values for one label. They look like "either", but only the last one would count. */
+/**
+ * Parses `NAME=VALUE` pairs, and refuses two values for one label. The user would expect either value to match, but
+ * only the last one would count.
+ */
 function readLabels(given: readonly string[]): Readonly<Record<string, string>> {
   const labels = readPairs(given, 'label');
   if (Object.keys(labels).length === new Set(given).size) return labels;

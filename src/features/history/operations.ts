@@ -1,3 +1,13 @@
+/**
+ * Declares the HTTP endpoints and CLI commands for the history, the stored readings and events of devices.
+ *
+ * In an operation, `right` is the required permission, and `wire` is the RPC method behind it. `answer` handles the
+ * HTTP request, and `relay` handles a client that calls the RPC method directly. `tenants` translates between a
+ * tenant's names and cluster-wide names, and is `by-view` if the operation only calls methods that already do so.
+ * `audit` lists the inputs for the audit log, a boolean one as `[field, word for true, word for false]`. In a command,
+ * `work` is the CLI's connection to a node and its output.
+ */
+
 import { boolean, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup, type NodeCommandRuntime } from '../../host/commands/command.js';
 import { ClusterError } from '../../base/errors.js';
@@ -300,6 +310,7 @@ function requireServed(request: OperationRequest): void {
   if (!isServed(request)) throw new ClusterError('not-found', historyService.absent.text, { ran: false });
 }
 
+/** Calls the history service, restricted to the caller's scope: the devices that its role may access. */
 function queryInScope<W extends Wire>(
   request: OperationRequest,
   wire: W,
@@ -310,6 +321,7 @@ function queryInScope<W extends Wire>(
   return request.invoke(wire, inScope(input, request.caller), { timeoutMs });
 }
 
+/** Like `queryInScope`, for a relayed RPC call. */
 function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {
   requireServed(request);
   return request.call(inScope(input, request.caller));

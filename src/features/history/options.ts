@@ -17,8 +17,8 @@ export const nodeHistoryName = 'default';
 const keepLimits = { min: '1h', max: '36500d' } as const;
 
 /**
- * Minimum inbox size for each partition. Erasing removed devices from the disk fills up one file of the inbox, so there
- * must be room for several.
+ * Minimum inbox size for each partition. The inbox consists of files, and erasing removed devices from the disk uses up
+ * one whole file, so there must be room for several.
  */
 const inboxBytesMin = 64 * 1024 ** 2;
 

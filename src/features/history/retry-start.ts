@@ -19,7 +19,8 @@ const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 5000 };
 const quietAttempts = 7;
 
 /**
- * Starts the history of a node's `history` option, and retries until it runs. No resource exists that would retry it.
+ * Starts the history of a node's `history` option, and retries until it runs. Histories from documents are retried by
+ * the resources feature, but this one has no document.
  */
 export function retryStart(node: HostNode, run: () => Promise<unknown>): RetriedStart {
   const { clock, logger } = node.parts;
@@ -39,6 +40,7 @@ export function retryStart(node: HostNode, run: () => Promise<unknown>): Retried
   };
   const ended = retryWhile(
     clock,
+    // `isWanted` says whether to keep retrying, and `wake` ends the pause between two attempts early.
     { budget: 'history', pause: backoff, isWanted: () => !end.cancelled, wake: (done) => end.listen(done), onRetry },
     (attempt) => (attempt === 1 ? firstTry : run()),
   ).then(() => clear?.());

@@ -12,6 +12,9 @@ export interface RunningStore {
   readonly store: HistoryStore;
   /** Returns the reason why the store cannot record at the moment, if any. */
   trouble?(): string | undefined;
-  /** Stops the store, and keeps its data. After `removed`, nothing more is recorded. */
+  /**
+   * Stops the store, and keeps its data. `removed` and `replaced` say what happened to the history's document. After
+   * `removed`, nothing more is recorded.
+   */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): Promise<void>;
 }

@@ -25,6 +25,7 @@ const firstStartMs = 3000;
 /** Starts the history feature, and the history of the node's `history` option. */
 export async function start(host: FeatureHost<HistoryHostOptions>): Promise<RunningHistories> {
   let service: ReturnType<typeof serveHistory> | undefined;
+  // Called with whether this node has any history. The query service runs only while it does.
   const onPresence = (isPresent: boolean): void => {
     // A node without a data directory does not serve queries: it cannot have the `history` option, so its results would
     // miss that history.
@@ -35,11 +36,12 @@ export async function start(host: FeatureHost<HistoryHostOptions>): Promise<Runn
     }
   };
   const histories: NodeHistories = new NodeHistories({ runStore: (context) => runStore(host, context), onPresence });
+  // Tells other features which products have a history, so that they send it their commands and alarms.
   historyNotesOf(host).switchOn((product) => histories.find(product) !== undefined);
   const definition = findNodeDefinition(host.options.history);
   const starting = definition && retryStart(host, () => histories.run(definition));
-  // Do not wait with replication, which needs the registry and other nodes. They are available only after this node has
-  // started.
+  // With replication, do not wait for the first attempt. It needs the registry and other nodes, which are available
+  // only after this node has started.
   if (starting && replicationFactorOf(host) === undefined) {
     await endsInTime(host.parts.clock, firstStartMs, starting.firstTry);
   }
@@ -58,8 +60,11 @@ async function runStore(host: FeatureHost, context: StoreContext): Promise<Runni
   if (context.database !== undefined) {
     return (await import('./databases/run-database-store.js')).runDatabaseStore(host, context);
   }
+  // An earlier version of this history may have used a database. Stop collecting data from edges (remote nodes) for
+  // that database.
   await stopCollectingEdges(host, context.name);
   const running = await runPartitions(host, toEmbeddedSettings(host, context), context.settings.partitions ?? 1);
+  // The bridge that wrote to that database was kept running until now, so that no report was missed.
   const left = replacedBridgesOf(host);
   await left.get(context.name)?.stop(true);
   left.delete(context.name);

@@ -4,13 +4,15 @@ import type { HistoryRetention } from './embedded/machine/plan-job.js';
 import type { HistoryDefinition } from './history-definition.js';
 
 /**
- * Returns how long a history currently retains its data. During the grace period after its retention was shortened,
- * that is longer than what readers can see.
+ * Returns how long a history currently retains its data. After the retention in its document was shortened, the old
+ * data is hidden from readers, but stays stored for a grace period so that the change can be undone.
  */
 export function findStoredRetention(
   host: FeatureHost,
   { name, settings, database, document }: HistoryDefinition,
 ): HistoryRetention {
+  // The limits from before the change. They are undefined outside a grace period, and a missing field means "keep
+  // everything".
   const earlier = document && dataOwnersOf(host).findEarlierLimits([`history/${name}`], database ? 'database' : 'disk');
   if (earlier === undefined) return settings;
   const longer = (field: keyof HistoryRetention): number => Math.max(settings[field], earlier[field] ?? Infinity);

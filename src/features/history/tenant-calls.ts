@@ -59,6 +59,7 @@ export function toOwnPoints(page: HistoryPage<HistoryPoint>, tenant: string): Hi
  */
 export function toOwnEntries(page: HistoryPage<HistoryEntry>, tenant: string): HistoryPage<HistoryEntry> {
   const items = page.items.flatMap((entry) => {
+    // An empty name means that the entry belongs to no device.
     const device = entry.device === '' ? '' : findOwnName(tenant, entry.device);
     if (device === undefined) return [];
     const value: unknown =
@@ -110,6 +111,10 @@ function toClusterPoint(point: HistoryWrittenPoint, tenant: string): HistoryWrit
   return { ...point, device: readName(tenant, readField(point, 'device')) };
 }
 
+/**
+ * Adds the tenant to a request, and prefixes the selectors of its scope, which lists the devices that the caller may
+ * access. No scope means all devices of the tenant.
+ */
 function toClusterCaller<Input extends ScopedInput<object>>(given: Input, tenant: string): Input {
   return { ...given, tenant, scope: (given.scope ?? ['*']).map((selector) => toClusterName(tenant, selector)) };
 }

@@ -5,8 +5,8 @@ import { searchStreams } from '../../state/streams/api/search-streams.js';
 import { readStreamName } from './embedded/partitions.js';
 
 /**
- * Reports the history streams of tenants. No database has their readings: a tenant cannot configure one, and no history
- * of the operator records their products.
+ * Lets the tenants feature search a node for the history streams of tenants. Streams are the only place with a tenant's
+ * readings: a tenant cannot configure a database, and no history of the operator records a tenant's products.
  */
 export function extend(host: FeatureHost): TenantPart {
   return (search) => searchStreams(host, search, 'streams of histories', tenantOf);

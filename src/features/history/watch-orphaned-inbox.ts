@@ -22,9 +22,11 @@ export function watchOrphanedInbox(host: FeatureHost): void {
   let clear: (() => void) | undefined;
   const isRecording = (): boolean => {
     const place = running.directory.find(inbox) ?? running.directory.find(partitionName(inbox, 0));
+    // `home` is the leader of the stream. A stream records as long as it has topics.
     return place?.home === host.name && (place.definition.topics ?? []).length > 0;
   };
   const check = (): void => {
+    // A node that compacts a history registers this service, with the name of the history or its partition as the id.
     const leaders = host.clusterParts.rpc.instances('scalebus.history-keeper');
     if (!isRecording() || leaders.some(({ id }) => id === nodeHistoryName || id === `part-0.${nodeHistoryName}`)) {
       return clear?.();

@@ -105,6 +105,8 @@ export class StoredResponses {
       const step = bucket.decide(attempt);
       if (step.kind !== 'run' && step.kind !== 'wait') return this.#replay(step.kind, step.text);
       if (step.kind === 'run' && (await this.#begin(attempt, bucket))) return this.#run(attempt, call);
+      // Another call has the claim, or has changed the bucket first. Wait until there is no claim, and then decide
+      // again.
       do await this.#pause(round++);
       while (!signal.aborted && (await this.#deps.registry.get(toClaimPath(attempt.path))) !== undefined);
     }
@@ -115,12 +117,18 @@ export class StoredResponses {
     for (const abort of this.#running) abort.abort(new ClusterError('stopped', 'this node has stopped'));
   }
 
+  /**
+   * Identifies a call by two hashes: one names its record, and the other detects a key that is reused with a different
+   * request.
+   */
   #createAttempt({ context, input: given, method }: KeyedCall): Attempt {
     const input = isPlainDataSchema(method.input) ? toEncodable(given) : toComparable(given);
     const { secrets, contexts } = this.#deps;
     const hash = (bytes: Uint8Array): string => toName(secrets.hmac(emptyBytes, bytes).subarray(0, 18));
     const { service, headers, idempotencyKey } = context;
     const meta = contexts?.current()?.meta ?? readMeta(headers);
+    // A service can define `keyScope` to say whose keys these are. The scope then replaces the comparison of metadata
+    // and headers.
     const scope: unknown = method.keyScope?.({ meta, headers });
     const isScoped = typeof scope === 'string';
     const owner = [headers[userHeader], headers[viaHeader], isScoped ? scope : undefined];
@@ -145,6 +153,7 @@ export class StoredResponses {
     return new Bucket(bucketPath, entries, clock.wallMs(), cautiousMs(clock));
   }
 
+  /** Tries to claim the key. Resolves with false if the bucket has changed since it was read. */
   async #begin(attempt: Attempt, bucket: Bucket): Promise<boolean> {
     const { registry, node } = this.#deps;
     const session = await registry.session();
@@ -268,6 +277,7 @@ function toName(bytes: Uint8Array): string {
 function thrownToOutcome(thrown: unknown, node: string): Outcome {
   const error = ClusterError.from(thrown, 'remote');
   const text = bytesToText(writeErrorBody(error, { node, exposeStacks: false }));
+  // An error that the service's contract declares has a `code` in its details.
   return { kind: typeof readField(error.details, 'code') === 'string' ? 'declared' : 'error', text };
 }
 

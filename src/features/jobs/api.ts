@@ -59,8 +59,8 @@ export interface ProxyRun extends ActiveJobRun {
 /** A job that is defined on behalf of workers in other processes. */
 export interface ProxyJob extends DefinedJob {
   /**
-   * Sets the concurrency for later claims, which may be 0. It aborts nothing, and a claim that is in flight may still
-   * arrive.
+   * Sets how many runs this node takes at a time from now on, which may be 0. It aborts nothing, and a run that the
+   * node is already claiming may still arrive.
    */
   setConcurrency(concurrency: number): void;
 }

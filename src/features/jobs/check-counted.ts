@@ -2,8 +2,8 @@ import { ClusterError } from '../../base/errors.js';
 import type { JobSummary } from './api.js';
 
 /**
- * Throws if the runs of a job could not be counted, because a program would take the job for empty. The code is not
- * `unavailable`, since callers would retry that and lose the reason.
+ * Throws if a summary has an `error` instead of the counts of its runs, because a program would take that job for
+ * empty. The code is not `unavailable`, since callers would retry that and lose the reason.
  */
 export function checkCounted(jobs: readonly JobSummary[]): void {
   for (const { name, error } of jobs) {

@@ -12,6 +12,7 @@ import { serveJobs } from './serve-jobs.js';
 export const jobs: Feature<NodeJobs, Jobs, { readonly drainMs: number }> = defineFeature({
   name: 'jobs',
   uses: [registry, streams],
+  // Stops before the other features, which running handlers may still use.
   stops: 'first',
   startsWhileDraining: true,
   load: () => import('./start.js'),

@@ -80,7 +80,10 @@ export class JobAttempt {
   readonly #abort = new AbortController();
   /** The record of the claimed run, with the latest progress. */
   #record: RunRecord;
-  /** The record to store if a proxy has abandoned the run, by `handBack` or `lose`. */
+  /**
+   * The record to store if a proxy has abandoned the run: by `handBack` if its process never received the run, or by
+   * `lose` if that process is gone.
+   */
   #abandonedRecord: RunRecord | undefined;
   /** The latest progress write. Until it has begun, newer values share it. */
   #progress: { readonly stored: Promise<void>; hasBegun: boolean } | undefined;
@@ -131,6 +134,7 @@ export class JobAttempt {
     if (losses > settings.takeoversMax) return this.#fail(`the run lost its node ${losses} times; see takeoversMax`);
     const endProbation = this.#beginProbation(losses);
     const timeout = this.#startTimeout();
+    // `runOutside` keeps the handler from inheriting the async context of whatever triggered the claim.
     const work = Promise.allSettled([runOutside(() => this.#call())]);
     await Promise.allSettled([unlessAborted(work, this.#abort.signal)]);
     timeout?.cancel();
@@ -145,6 +149,7 @@ export class JobAttempt {
     const [outcome] = await work;
     this.#completion = outcome.status;
     if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
+    // A deferral counts as a handover, so that count also limits the deferrals.
     const mayWait = !this.#isInputAccepted && this.#record.handovers < rejectedInputRetry.countMax;
     return mayWait ? this.#deferRejectedInput(outcome.reason) : this.#failAttempt(outcome.reason);
   }
@@ -185,6 +190,7 @@ export class JobAttempt {
 
   /** Decodes and validates the input, and calls the handler. */
   async #call(): Promise<unknown> {
+    // `packed` is the exact input as MessagePack, and is only present if JSON would change it.
     const { id, input: stored, packed, attempt } = this.#record;
     const { name, input: schema, contexts, clock, settings } = this.#job;
     const deadlineAt = clock.now() + (settings.timeoutMs ?? Infinity);
@@ -197,6 +203,7 @@ export class JobAttempt {
     const { condition } = this.#grant;
     const controls = {
       handBack: () => this.#abandon(this.#unattemptedRecord),
+      // No count changes, so the attempt remains counted as a loss.
       lose: () => this.#abandon(this.#putBack({})),
       ended: this.ended,
     };
@@ -215,6 +222,8 @@ export class JobAttempt {
       },
     };
     if (contexts === undefined) return this.#job.handler(run, controls);
+    // Run the handler in an async context with the headers of the `start` call, so that its own calls inherit them and
+    // the attempt's deadline.
     const limit = { signal: run.signal, remainingMs: () => Math.max(0, deadlineAt - clock.now()), isHandled: false };
     const headers = toStringMap(this.#record.headers);
     try {
@@ -265,6 +274,10 @@ export class JobAttempt {
     return this.#end({ state: 'failed', error: errorToText(error), run: this.#record });
   }
 
+  /**
+   * Returns the record that puts the run back into the queue. It clears `refusal`, the schema error of an earlier
+   * attempt.
+   */
   #putBack(counts: Partial<RunRecord>): RunRecord {
     return { ...this.#record, refusal: undefined, ...counts };
   }
@@ -297,13 +310,14 @@ export class JobAttempt {
     return stored;
   }
 
+  /** Stores the outcome, and resolves with whether a result or error of the handler was stored. */
   async #store(outcome: Outcome): Promise<boolean> {
     const { session, settle, head } = this.#grant;
     const { clock, calls, store, faults, name } = this.#job;
     this.#hasOutcome = true;
     const change = this.#toChange(outcome);
-    // Only a success is stored late. The outage itself may have made the handler throw, and that must not use up an
-    // attempt.
+    // Only a success is still stored after the registry session is lost. The outage itself may have made the handler
+    // throw, and that must not use up an attempt.
     const mayBeLate = this.#completion === 'fulfilled';
     const untilMs = mayBeLate ? clock.now() + lateResultMsMax : -Infinity;
     const isStored = await this.#persist(

@@ -16,5 +16,6 @@ export interface JobsDeps {
   readonly calls: QueueCalls;
   /** How long a stopping job waits for its handlers before it aborts them. */
   readonly drainMs: number;
+  /** Carries headers and deadlines from the caller of `start` to the handler, and on to the handler's own calls. */
   readonly contexts?: NodeContexts | undefined;
 }

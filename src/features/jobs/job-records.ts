@@ -22,8 +22,9 @@ export const sizesRoot = '/jobs/%sizes';
 /** Number of paths over which the ended runs of a job are spread, so that the cleaner lists only a few at a time. */
 export const shardCount = 64;
 /**
- * The name of the *blocker*, a dummy worker with room for all runs. Workers of earlier releases assign every run to it,
- * so they claim none.
+ * The name of the *blocker*, a dummy worker with a huge concurrency that is registered when a job's runs move from the
+ * registry to a stream. Workers of earlier releases, which do not know about the move, assign every run to it and so
+ * claim none.
  */
 export const blockerName = '%moved';
 
@@ -59,7 +60,10 @@ export class JobPaths {
     return `${this.live}/leases/${worker}`;
   }
 
-  /** An ephemeral key that backs `run.condition` for one attempt of a job in a stream. */
+  /**
+   * A fence is an ephemeral key that exists while one attempt of a job in a stream holds its run. `run.condition`
+   * checks it, so that a handler's conditional writes fail once the attempt is over.
+   */
   fence(worker: string, fence: number): string {
     return `${this.#root}/fences/${worker}/${fence}`;
   }
@@ -129,6 +133,8 @@ function runToInfo(
   { id, attempt, dueAtMs, input, packed, refusal, priority, progress }: RunRecord,
   node: string | undefined,
 ): JobInfo {
+  // `refusal` is the error with which the schema rejected the input. It is shown only while the run waits after that
+  // attempt.
   const isRefused = typeof refusal === 'string' && node === undefined && attempt > 0;
   return {
     id,
@@ -143,7 +149,10 @@ function runToInfo(
   };
 }
 
-/** Converts an ended run to its public form. */
+/**
+ * Converts an ended run to its public form. `packed` is the exact result as MessagePack. A failed run instead has
+ * `run`, its last open record, which has the input.
+ */
 export function endedToInfo({ run, packed, ...status }: EndedRecord): JobInfo {
   if (packed !== undefined) return { ...status, result: showJobValue(status.result, packed) };
   return run?.input === undefined ? status : { ...status, input: showJobValue(run.input, run.packed) };

@@ -69,7 +69,8 @@ export class JobSchedule {
     const { plan } = this;
     const nowMs = clock.wallMs();
     if (stored === undefined) return { record: { plan, untilMs: this.definedAtMs }, nextMs: nowMs };
-    // A schedule never goes back, so one run by a clock that is far ahead would stall it until that time.
+    // Start nothing while the previous scheduled run is unfinished, or while this node's clock is far ahead. A schedule
+    // never goes back, so one run started by such a clock would stall it until that time.
     if (!maySchedule(queue) || isFarAhead(clock)) return { nextMs: Infinity };
     const nextMs = this.dueAtMs(stored, nowMs - lateMsMax);
     if (nextMs > nowMs) return { nextMs };

@@ -33,6 +33,7 @@ export class JobStore {
   readonly paths: JobPaths;
   /** The runs as keys of the registry, before a move. */
   readonly keys: RegistryRuns;
+  /** The runs in the stream, after a move. */
   readonly stream: StreamRuns;
   readonly cleaner: EndedCleaner;
   /**
@@ -44,6 +45,7 @@ export class JobStore {
   /** A shared watch of the marker `moved`. */
   readonly #movedMarker$: Observable<RegistryEvent>;
   #isMoved = false;
+  /** Number of runs that this node has started while the job was in the registry. */
   #starts = 0;
 
   constructor(name: string, deps: JobsDeps) {
@@ -81,6 +83,7 @@ export class JobStore {
       );
       return added;
     } catch (error) {
+      // `begun` marks the error as "partly executed", because some runs are already stored.
       throw added.size > 0 ? begun(ClusterError.from(error, 'internal')) : error;
     }
   }
@@ -120,6 +123,8 @@ export class JobStore {
    */
   async endCondition({ key, claim }: RunHead): Promise<void> {
     if (claim === undefined || !this.#isMoved) return;
+    // A claim from the stream has its own key for the condition, the fence. A claim from before the move uses its claim
+    // key.
     const { worker, fence } = claim;
     try {
       await this.#deps.registry.delete(fence === undefined ? this.paths.claim(key) : this.paths.fence(worker, fence));

@@ -45,6 +45,7 @@ export function resultToJobValue(result: unknown, keepsTypes: boolean): JobValue
   if (keepsTypes) return toJobValue('the result', result);
   const found = { hasInstances: false };
   const text: unknown = JSON.stringify(result, function find(this: object, key, json: unknown) {
+    // The replacer gets the value after `toJSON`, so the original is read from its parent.
     found.hasInstances ||= findClassOf(Reflect.get(this, key)) !== undefined;
     return found.hasInstances ? undefined : json;
   });

@@ -56,6 +56,7 @@ export class JobWorker {
    * handlers are in their grace period.
    */
   readonly #activeAttempts = new Map<JobAttempt, RegistrySession>();
+  /** Measures how long the oldest run has been waiting. */
   readonly #age = new WaitingAge();
   /** The claims from the job's stream in the current session. Undefined until the runs have moved. */
   #stream: StreamClaims | undefined;
@@ -141,6 +142,7 @@ export class JobWorker {
       await endsInTime(clock, catchUpMs, this.#allEnded());
     }
     this.#session = session;
+    // Start the watch, or restart it after an error.
     if (this.#watch?.closed !== false && this.#leaving === undefined) this.#startWatch();
     while (this.#boardRevision >= this.#requiredRevision && session.isValid && this.#leaving === undefined) {
       if (this.#board.moved === undefined) this.#maintainRegistry();
@@ -155,6 +157,7 @@ export class JobWorker {
       const result = await this.#commit(commit);
       this.#hasWarned = false;
       if (result.committed) this.#requiredRevision = result.revision;
+      // After a conflict, retry immediately only if the board has changed. Otherwise wait for the watch.
       else if (seen === this.#boardRevision) break;
     }
     return tickMs;
@@ -162,8 +165,8 @@ export class JobWorker {
 
   async #commit({ isAlone, ...commit }: JobCommit): Promise<CommitResult> {
     const { registry, probation, name } = this.#job;
-    // A run that may crash the process is tried alone. Block the claims of this node's other jobs already now, until
-    // its attempt takes over the block.
+    // `isAlone` marks the claim of a run that may crash the process, which is therefore tried in isolation. Block the
+    // claims of this node's other jobs before the commit. The attempt replaces this short block with its own.
     const release = isAlone && probation.hold(name, claimDeliveryMs);
     const result = await registry.commit(commit);
     if (!result.committed) release?.();
@@ -218,9 +221,10 @@ export class JobWorker {
   }
 
   /**
-   * Stores the outcome of a run that was claimed in the registry. After a move, the claim's key has two roles: its
-   * revision backs `run.condition`, and its existence keeps the claim alive in the stream. It is therefore overwritten
-   * before the outcome, which invalidates the condition, and deleted only afterwards.
+   * Stores the outcome of a run that was claimed in the registry. After a move to a stream, the claim's key has two
+   * roles. Its revision is what `run.condition` checks, the condition for a handler's registry writes. Its existence
+   * keeps the claim alive in the stream. The key is therefore overwritten with an empty value before the outcome, which
+   * invalidates the condition, and is deleted only afterwards.
    */
   async #settle(change: RunChange, session: RegistrySession): Promise<boolean> {
     const { store, registry, paths } = this.#job;
@@ -251,6 +255,10 @@ export class JobWorker {
     return attempt;
   }
 
+  /**
+   * Keeps one `StreamClaims` polling for the current session. It offers no capacity while any job of this node is
+   * trying a run in isolation.
+   */
   #syncStream(session: RegistrySession): void {
     this.#syncClaims();
     if (this.#stream?.session === session) return this.#stream.refresh();

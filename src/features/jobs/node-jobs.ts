@@ -103,7 +103,7 @@ export class NodeJobs implements Jobs {
     this.#proxyCount += 1;
     const worker = this.#addWorker(name, options, {
       workerName: `${this.#deps.nodeName} #${this.#proxyCount}`,
-      // A proxy's runs cannot kill this process, so it does not share the node's probation.
+      // A proxy's runs cannot kill this process, so its isolations do not affect the node's other jobs.
       probation: new Probation(this.#deps.clock),
       handler: (run, controls) => handler(Object.assign(run, controls)),
     });
@@ -127,6 +127,7 @@ export class NodeJobs implements Jobs {
       let change: RunChange;
       try {
         change = this.#toStart(run, headers);
+        // Validate the input in the form in which the handler will receive it, after encoding and decoding.
         if (schema !== undefined) await checkValue(schema, toReceived(run.input), `the input of ${name}`);
       } catch (error) {
         throw runs.length === 1 ? error : addRunToError(error, run, keys.length);
@@ -135,6 +136,7 @@ export class NodeJobs implements Jobs {
       if (keys.push(change.key) % runsPerTurn === 0) await nextTurn(this.#deps.clock);
     }
     const added = await this.#storeOf(name).add([...firsts.values()]);
+    // `delete` is true only once per key, so of several runs with the same id only the first counts as new.
     return keys.map((key) => added.delete(key));
   }
 
@@ -161,6 +163,7 @@ export class NodeJobs implements Jobs {
   async list(job: Job, options: JobListOptions = {}): Promise<JobPage> {
     const { state, after: cursor = '', limit } = readOptions(listFields, options, { of: 'list' });
     if (!isCursor(cursor)) throw optionError('after', 'give the cursor with which an earlier list has ended', cursor);
+    // One extra run shows whether there is another page.
     const heads = await this.#storeOf(job).list({ state, after: cursor, count: countRows(limit) + 1 });
     const { rows: runs, hasMore } = await takeRows(heads.map(headToInfo), limit);
     const last = hasMore ? heads[runs.length - 1] : undefined;
@@ -170,6 +173,7 @@ export class NodeJobs implements Jobs {
   /** True if a running node defines the job. */
   async hasNode(job: Job): Promise<boolean> {
     const { paths } = this.#storeOf(job);
+    // The blocker is a dummy worker that keeps earlier releases from claiming runs.
     return (await this.#deps.registry.list(paths.nodes)).entries.some(({ path }) => path !== paths.node(blockerName));
   }
 
@@ -214,6 +218,7 @@ export class NodeJobs implements Jobs {
       const message = `an earlier release has ended the run ${id} of ${store.name}, and kept no input: start it with a new id`;
       throw new ClusterError('incompatible', message, { ran: false });
     }
+    // An ended scheduled run has a key of its own, and goes back to the key of open scheduled runs.
     const key = head.key === lastScheduledKey ? scheduledKey : head.key;
     const record = { ...run, ...createRun(id, run.input), dueAtMs, progress: undefined };
     return store.change({ key, expected: 'ended', version: head.version, record });
@@ -302,6 +307,7 @@ export class NodeJobs implements Jobs {
       settings,
       concurrency: settings.concurrency,
     };
+    // `runOutside` keeps the worker from inheriting the async context of the caller.
     const worker = runOutside(() => new JobWorker(context, () => this.#workers.delete(key)));
     this.#workers.set(key, worker);
     return worker;

@@ -50,7 +50,13 @@ const startedRunsMax = 10_000;
 const view = { right: ['view', 'registry'], hasStrictQuery: true } as const;
 const change = { right: ['manage', 'registry'], hasStrictQuery: true, audit: ['name', 'id'] } as const;
 
-/** The operations on jobs, for the command line and the HTTP API. */
+/**
+ * The operations on jobs, for the command line and the HTTP API. A run is one piece of work of a job.
+ *
+ * `right` is the permission that an operation needs. `namedRight` also admits a caller that may start the job in the
+ * input `name`. `send` converts the input to the RPC request. In a command, `work` is the CLI's connection to a node
+ * and its output.
+ */
 export const operations = [
   defineGroup('job', 'list, start, cancel and retry the runs of jobs'),
   defineOperation({
@@ -155,6 +161,7 @@ export const operations = [
   }),
 ];
 
+/** Converts `at`, a date string or a number, to `atMs`. */
 function withTime<Input extends { readonly at?: string | number }>({
   at,
   ...rest

@@ -17,6 +17,7 @@ export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs
     if (run !== undefined) return run;
     throw new ClusterError('not-found', `the job ${name} has no run ${id}; see scalebus job ls`);
   };
+  // Returns the run after a cancel or retry, or throws `conflict` with `rule` as the reason if nothing has changed.
   const confirm = async (ref: RunRef, isChanged: boolean, rule: string): Promise<JobInfo> => {
     const run = await info(ref);
     if (isChanged) return run;

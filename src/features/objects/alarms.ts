@@ -62,6 +62,7 @@ export class Alarms {
       key,
       atMs: 0,
       isRinging: false,
+      // The bookkeeping fields of the timer wheel, with the values of an entry that is not in it.
       wheelNext: undefined,
       wheelPrevious: undefined,
       wheelSlot: -1,

@@ -82,6 +82,8 @@ export class HostedType implements TypeContext {
     { placement, bus, clock, logger, wire, contexts, hasReplication = false, defaultSlots }: ObjectsDeps,
   ) {
     const { state, methods, reads = {}, schemas = {}, merge, copies, stored, slots = defaultSlots } = definition;
+    // A strict object never has two owners, and is unavailable without a majority. With replication that is the
+    // default, unless an option of the type contradicts it.
     const { strict = hasReplication && merge === undefined && copies !== 1 && stored !== false } = definition;
     const { idleMs, methodMsMax } = readTimes(definition);
     this.name = name;
@@ -99,6 +101,7 @@ export class HostedType implements TypeContext {
     this.deadlines = new TimerWheel(clock);
     this.timers = new Alarms({ clock, nowMs: () => clock.now(), ring: (key) => this.#ring(key, 'timer') });
     this.reminders = new Alarms({
+      // In a simulation, `background` is a clock whose long timers do not prevent it from skipping time.
       clock: clock.background ?? clock,
       nowMs: () => dueNowMs(clock),
       ring: (key) => this.#ring(key, 'reminder'),
@@ -217,7 +220,10 @@ export class HostedType implements TypeContext {
     this.#cancelSweep = undefined;
   }
 
-  /** Fires an alarm as an ordinary call, so that it needs the owner's lease and a handover waits for it. */
+  /**
+   * Runs a due timer or reminder as an ordinary call. It therefore runs only while this node owns the object, and a
+   * handover of the slot waits for it.
+   */
   async #ring(key: string, kind: 'timer' | 'reminder'): Promise<boolean> {
     const body = this.wire.writeCall(callKinds[kind], '', undefined);
     try {
@@ -251,5 +257,6 @@ function withSchemas(
     const result = await run(object, isSchema(input) ? await checkValue(input, given, `the input of ${name}`) : given);
     return isSchema(output) ? checkValue(output, result, `the result of ${name}`) : result;
   };
+  // `isPlanned` means that a timer or a reminder has made the call.
   return (object, given) => (object.isPlanned ? run(object, given) : runChecked(object, given));
 }

@@ -41,9 +41,11 @@ interface QueuedCall {
  */
 export class LoadedObject implements RunOwner, ObjectRecord {
   readonly type: TypeContext;
+  /** The group of keys to which the object belongs, and with which it moves between nodes. */
   readonly slot: number;
   readonly key: string;
   state: unknown = undefined;
+  /** The scheduled calls, earliest first. */
   reminders: readonly PlannedCall[] = nonePlanned;
   timers: readonly PlannedCall[] = nonePlanned;
   /** Set by each call, and cleared by the sweep for idle objects. */
@@ -141,6 +143,10 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     this.#isCurrent = true;
   }
 
+  /**
+   * Runs the earliest reminder if it is due. In a `CallResult`, `answer` is the encoded response, and `change` has the
+   * record to store.
+   */
   #runReminder(): CallResult | Promise<CallResult> {
     const [due] = this.reminders;
     const nowMs = dueNowMs(this.type.clock);
@@ -148,6 +154,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       this.#setReminders(this.reminders);
       return { answer: emptyBytes };
     }
+    // The run starts from the list as it will be after a success: without this reminder, or with its next time.
     const run = new MethodRun(this, { state: this.state, reminders: afterRun(this.reminders, due, nowMs) });
     run.reminder = due;
     run.isPlanned = true;
@@ -195,6 +202,10 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return isThenable(output) ? this.#await(run, name, output) : this.#commit(run, output);
   }
 
+  /**
+   * Calls the user's method. If the node has call contexts, the method gets one with its deadline, which its own calls
+   * inherit.
+   */
   #callMethod(method: ObjectMethod, run: MethodRun, call: ObjectCall, remainingMs: number): unknown {
     const { contexts, clock, methodMsMax, name } = this.type;
     const { input, headers = emptyStringMap } = call;
@@ -217,6 +228,10 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return contexts.handle(about, () => method.run(run, input));
   }
 
+  /**
+   * Waits for an asynchronous method. Whichever comes first ends it: its result, `methodMsMax`, or a move of the
+   * object.
+   */
   #await(run: MethodRun, name: string, output: PromiseLike<unknown>): Promise<CallResult> {
     const { deadlines, clock, methodMsMax } = this.type;
     return new Promise((resolve, reject) => {
@@ -270,6 +285,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       const response = run.reminder === undefined ? wire.writeValue(output) : emptyBytes;
       if (run.isRead && run.reminder === undefined) return { answer: response };
       const conversions = countConversions();
+      // No record means that the object is deleted.
       const value = run.isDeleted ? undefined : wire.writeRecord(run);
       if (value !== undefined) run.checkCapacity(value);
       // If encoding has converted any value, decode the record, so that the next method sees the same types as it would

@@ -53,6 +53,7 @@ function mergeRecords(
   const records = sides.map(({ value }) => type.wire.readRecord(value));
   const state = records.map((record) => record.state).reduce((newer, older) => merge(newer, older));
   if (state === undefined) throw new ClusterError('invalid-value', 'merge must return the state that stays');
+  // Keep the reminders of all sides. For equal names the newest side wins, because it is inserted last.
   const byName = new Map(
     records.toReversed().flatMap(({ reminders }) => reminders.map((one) => [one.name, one] as const)),
   );

@@ -14,13 +14,9 @@ export interface RunOwner {
 }
 
 /**
- * One execution of a method of a keyed object, and the `KeyedObject` that the method receives. It collects the changes,
- * which take effect only if the method succeeds or calls `save`. Besides the state, a method can change timers and
- * reminders. Both are scheduled calls of a method, but only reminders are stored with the state.
- *
- * A *read* (`isRead`) is a method that may not change its object. A run has a *context*, with a deadline and the signal
- * of `abort`, only on a node with the option `context` or `middleware`. `role` is the object type's access to
- * placement, the layer that assigns slots to nodes and stores their records.
+ * `isRead` marks a method that may not change its object. On a node with the option `context` or `middleware`, a run
+ * also has a call context, which carries its deadline, its `meta` (the caller's metadata) and the signal of `abort`.
+ * `role` is the object type's access to placement, the layer that assigns slots to nodes and stores their records.
  */
 export class MethodRun implements KeyedObject<unknown> {
   state: unknown;

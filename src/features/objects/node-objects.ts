@@ -45,6 +45,7 @@ export class NodeObjects {
 
   call({ type, key }: ObjectAddress, method: string, input: unknown, given?: ObjectCallOptions): Promise<unknown> {
     const { placement, wire, contexts } = this.#deps;
+    // Without options, take the fast path, unless a call context has a deadline or signal to pass on.
     const options = given === undefined && contexts?.current() !== undefined ? {} : given;
     try {
       const request = {
@@ -77,6 +78,8 @@ export class NodeObjects {
    */
   async handOver(drainMs: number): Promise<void> {
     const roles = Array.from(this.types.values(), ({ role }) => role);
+    // `ranked` lists the nodes that can own the type, including this one. A strict type needs two others, and any other
+    // type one.
     const othersCanServe = ({ name, isStrict }: PlacedRole): boolean =>
       this.#deps.placement.explain(name, 'any').ranked.length > (isStrict ? 2 : 1);
     await Promise.all(roles.filter(othersCanServe).map((role) => role.leave(drainMs)));

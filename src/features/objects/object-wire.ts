@@ -45,7 +45,7 @@ export interface PlannedCall {
   readonly everyMs: number;
   readonly failures: number;
   readonly input: Uint8Array;
-  /** The `meta` of the context in which the timer or reminder was set. Omitted if empty. */
+  /** The caller's metadata (`meta`) at the time when the timer or reminder was set. Omitted if empty. */
   readonly meta?: StringMap;
 }
 
@@ -162,7 +162,10 @@ export class ObjectWire {
     });
   }
 
-  /** Must be called before `#pool.begin`, because a getter in the value may make calls that use the pool too. */
+  /**
+   * Encodes a value with the codec, unless it is `undefined` or a non-negative integer, which need no codec. Must be
+   * called before `#pool.begin`, because a getter in the value may make calls that use the pool too.
+   */
   #encode(value: unknown): Uint8Array {
     return value === undefined || isCount(value) ? emptyBytes : this.#codec.encode(value);
   }
@@ -188,6 +191,7 @@ export class ObjectWire {
 
 /** The wall-clock time of the earliest reminder in a record. It does not decode the state. */
 export function findReminderTime(record: Uint8Array): number | undefined {
+  // The second byte is the number of reminders.
   if (record[0] !== recordFormat || record[1] === 0) return undefined;
   const reader = new ByteReader(record, 1);
   reader.varint();

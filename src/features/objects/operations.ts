@@ -19,7 +19,11 @@ const info = defineWire(service, 'info', call<ObjectAddress, ObjectInfo>(idempot
 const callObject = defineWire(service, 'call', call<ObjectCall, unknown>());
 const address = { type: required('the type'), key: required('the key of the object') };
 
-/** The operations on keyed objects, for the command line and the HTTP API. */
+/**
+ * The operations on keyed objects, for the command line and the HTTP API. `wire` is the RPC method of an operation,
+ * `right` the permission that it needs, and `answer` its HTTP handler. In a command, `work` is the CLI's connection to
+ * the cluster.
+ */
 export const operations = [
   defineGroup('objects', 'inspect and call keyed objects'),
   defineOperation({
@@ -73,6 +77,7 @@ export const operations = [
     summary: 'call a method of an object',
     run: async (work, { type, key, method, input }) => {
       const request = { type, key, method, input: work.toValue(input) };
+      // Prefer the node to which the command is connected, if it uses keyed objects.
       const { name } = work.guest.host;
       const node = (await work.nodesOf(service)).includes(name) ? name : (await rowsOfType(work, type))[0].node;
       work.terminal.line(toJson((await work.call(callObject, request, { node })) ?? null));

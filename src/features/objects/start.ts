@@ -32,6 +32,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
   const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }, logger));
   const origin = { node: host.name, exposeStacks: host.options.exposeStacks };
   const { contexts, links, membership } = host.clusterParts;
+  // A member announces in its handshake whether it can read calls with headers. One without a link is assumed to.
   const readsHeaders = byHello(links, objectHeadersCapability, 'capable');
   const takesHeaders = (): boolean => findMissingCapability(membership.members(), readsHeaders).length === 0;
   const objects = new NodeObjects(

@@ -26,6 +26,7 @@ export interface TypeContext {
   readonly clock: Clock;
   /** Encodes and decodes calls and stored records. */
   readonly wire: ObjectWire;
+  /** Carries deadlines and metadata from a caller to the method. Undefined on a node without call contexts. */
   readonly contexts: NodeContexts | undefined;
   /** The type's access to placement, the layer that assigns keys to nodes and stores their records. */
   readonly role: PlacedRole;

@@ -5,7 +5,7 @@ import { checkInteger } from '../../base/option-checks.js';
 import type { DirectoryPause } from '../../io/storage/snapshot-files.js';
 import type { BackupFile, BackupRead } from '../../host/operations-service/operations-contract.js';
 
-/** Maximum pause of the writes. They then resume whatever has happened to the command, and the backup fails. */
+/** Maximum pause of the writes. After it, they resume even if the command has died, and the backup fails. */
 const pauseMaxMs = 3000;
 /** Time after which a backup that nobody reads is ended, because its open files keep deleted data on the disk. */
 const idleMaxMs = 120_000;

@@ -10,6 +10,9 @@ import { logWrongReplication } from './read-storage-layout.js';
 import { type Concern, healthOf } from '../../host/node-health.js';
 import { isIsolated } from '../../host/isolated.js';
 
+/**
+ * The health warning of a node with the option `isolated`, which runs a restored copy without contact to other systems.
+ */
 const isolation: Concern = {
   kind: 'stopped',
   subject: 'option isolated',

@@ -39,8 +39,8 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   const { answers, missing } = await callEachNode(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
   const keys = host.api(registry);
   const emptied = await findLostSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
-  // A strict stream also waits for a missing replica, and after a restart of all nodes, none of them may remember its
-  // leader.
+  // A strict stream, which needs a majority of its replicas, also stops for a missing follower. After a restart of all
+  // nodes, none of them may remember its leader, so these streams are looked up in the registry.
   const stopped = (await findStrictStreams(keys, node))
     .filter((name) => host.find(streams)?.directory.find(name)?.present !== true)
     .map((name) => describeRecords(name, node));
@@ -49,6 +49,7 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
     ...emptied.map(({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other replica`),
   ];
   const unresponsive = missing.map((one) => one.node);
+  // `givesUp` lists the data that would be lost, and `unasked` the nodes that did not respond.
   if (!yes) return { node, isLost: false, givesUp: losses, unasked: unresponsive };
   refuseMember(host, node);
   await keys.put(lostNodePath(node), JSON.stringify({ atMs: host.parts.clock.wallMs() }));
@@ -61,6 +62,7 @@ export function findWaiting(host: FeatureHost, node: string): readonly string[] 
   const directory = host.find(streams)?.directory;
   const ofStreams = [...(directory?.names() ?? [])].flatMap((name) => {
     const place = directory?.find(name);
+    // `present` is false while the leader of the stream is unavailable.
     return place?.present === false && place.home === node ? describeRecords(name, node) : [];
   });
   const ofRoles = (host.find(placement)?.placement.info() ?? []).flatMap(({ role, waiting }) =>

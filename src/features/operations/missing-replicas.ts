@@ -63,6 +63,7 @@ function judgeData({ streams, roles, dataNodes, copies: requested }: StorageLayo
     ...streams.flatMap(({ name, replicas, definition: { copies = 1 } }) =>
       replicas < copies && !(isAlone && isFileStream(name)) ? [`stream ${name} (${replicas} of ${copies})`] : [],
     ),
+    // `incomplete` counts the slots whose follower is not in sync.
     ...roles.flatMap(({ role, incomplete }) => (incomplete > 0 ? [describeRole(role)] : [])),
   ];
   if (names.length === 0) return [];

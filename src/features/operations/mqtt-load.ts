@@ -67,10 +67,12 @@ class LoadClients {
     const refused = 'the login was refused; give SCALEBUS_MQTT_LOGIN as USER=PASSWORD';
     const client: Client = new ClientConnection(this.#clock, connection, settings, {
       connected: () => this.#response.resolve(),
+      // The code of a SUBACK is the granted QoS.
       subscribed: (_id, [code]) =>
         code === 1 ? this.#response.resolve() : this.#fail('the user needs all permissions on scalebus-bench/#'),
       message: (packet) => {
         this.#received += 1;
+        // Each payload is the sequence number of its message.
         if (Number(bytesToText(packet.payload)) !== this.#received) this.#fail('a message was lost or overtaken');
         client.machine.acknowledge(packet);
         if (this.#received === this.#sent) this.#response.resolve();
@@ -129,6 +131,7 @@ class LoadClients {
 
 function toLogin({ login: { username: user, password } }: MqttLoad): ClientLogin {
   const secret = password === undefined ? undefined : textToBytes(password);
+  // Protocol level 4 is MQTT 3.1.1.
   const session = { level: 4, clientId: `bench-${randomUUID()}`, cleanStart: true, keepAlive: 60 } as const;
   return { ...session, user, password: secret, will: undefined, properties: {} };
 }

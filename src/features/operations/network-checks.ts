@@ -72,6 +72,7 @@ export async function checkPort(
 
 /** The name of the node that listens on this local address and accepts the cluster key, if there is one. */
 export async function findRunningNode(deps: NetworkDeps, { host, port }: Address): Promise<string | undefined> {
+  // A port that is in use is the only cause of a warning.
   if ((await checkPort(deps, 'TCP', { host, port })).result !== 'warning') return undefined;
   const loopback = host === '::' ? '::1' : '127.0.0.1';
   const address = addressToText({ host: host === '::' || host === '0.0.0.0' ? loopback : host, port });
@@ -240,6 +241,7 @@ function anyHost(...addresses: readonly string[]): string {
   return addresses.some((address) => address.startsWith('[')) ? '::' : '0.0.0.0';
 }
 
+/** Sends a random token that the node was asked to echo, up to three times. */
 async function checkUdp(
   { clock, datagrams, secrets }: NetworkDeps,
   guest: CheckingGuest,

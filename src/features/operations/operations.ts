@@ -31,6 +31,11 @@ const manage = { right: ['manage', 'cluster'] } as const;
 /**
  * The operations for running a cluster, for the command line and the HTTP API. The HTTP routes take the names of
  * members, and never connect to an arbitrary address.
+ *
+ * `right` is the permission that an operation needs. `answer` handles its HTTP request, and `relay` a direct call of
+ * its RPC method. `audit` lists the inputs for the audit log, where `at` stands for the called node, and `isBare` marks
+ * a method whose input is a plain string. For the reference manual, `differs` says how the endpoint differs from the
+ * command, and `noAddress` why a command has no endpoint.
  */
 export const operations = [
   defineOperation({
@@ -196,6 +201,7 @@ export const operations = [
   }),
 ];
 
+/** `givesUp` describes the data that is lost with the node, and `unasked` lists the nodes that did not respond. */
 function lossToLines({ node, isLost, givesUp, unasked }: LossReport): readonly string[] {
   const head = isLost ? `${node} is declared lost. This gives up` : `To declare ${node} lost would give up`;
   return [

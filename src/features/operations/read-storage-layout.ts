@@ -86,6 +86,7 @@ function readStorageLayout(node: FeatureHost): StorageLayout {
       members.has(leader) ? [] : { name, home: leader },
     ),
     roles: node.find(placement)?.placement.info() ?? [],
+    // The rules and bridges on this node for which the acknowledgement of a device report does not wait.
     unlisted: nodeSinksOf(node).unlisted,
   };
 }

@@ -66,6 +66,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     ),
     ...findUnreplicated(node.name, streams),
   ];
+  // Only a data directory can pause its writes for a backup. The wire name for it is `folder`.
   const kind = storage?.pause === undefined ? 'other' : 'folder';
   const slots = placed.reduce((sum, { owned }) => sum + owned, 0);
   const { voters } = node.api(registry);
@@ -75,6 +76,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     storage: storage === undefined ? 'none' : kind,
     slots,
     unsettled,
+    // The nodes that must not stop, because a stream would be left with one in-sync replica.
     needed: findNeededReplicas(node.name, streams, listHealthyPeers(node)),
     checksPartitions: true,
     isNextToStop: isNextToStop(node),
@@ -84,6 +86,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     isWorking: healthOf(node)
       .list()
       .every((warning) => warning.kind !== 'stopped'),
+    // The voters that this node cannot reach.
     unreached: voters.filter((address) => warnings.some(({ subject }) => subject === `voter ${address}`)),
   };
 }

@@ -162,13 +162,16 @@ function judgeStream(
   { name, definition, replicas }: StreamLayout,
   copies: ReplicationFactor | undefined,
 ): readonly WeakPoint[] {
+  // Such a stream only caches files from another cluster, so losing it costs just another transfer.
   if (name.startsWith(hubCacheStreamPrefix)) return [];
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
     const message = 'it has one replica, so its records are lost with the disk of its leader';
+    // The queue of a bridge, but not its stream of dead letters.
     const isQueue = copies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
     return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', copies) }];
   }
+  // The stream has got its replicas from the option `copies`, but has yet to become strict.
   if (awaitsStrict(definition)) {
     const message =
       'its second replica is not in sync, so only the disk of its leader has its records, also the new ones';
@@ -181,6 +184,7 @@ function judgeStream(
       'start the other nodes, and stop none until this line has gone; or make it strict, so that writers wait';
     return [{ subject, message, remedy }];
   }
+  // Without the option `copies`, a stream that records topics of the bus misses events during a failover.
   if (copies !== undefined || (definition.topics ?? []).length === 0) return [];
   return [
     {

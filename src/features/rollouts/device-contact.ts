@@ -86,14 +86,17 @@ export class DeviceContact {
     { properties, timesMs }: DeviceValues,
   ): Promise<DeviceSnapshot> {
     this.#followReports(row, info);
+    // Do not send a command while the device waits for the reply to its own request for the order (`isAsking`).
     const queriedVersion = info.state === 'online' && !row.isAsking ? await this.#queryVersion(info) : undefined;
     const { all, isPartial } = await this.#collectStatuses(row);
     const latest = queriedVersion ?? all[0]?.version ?? findString(properties[this.#deps.settings().property]);
+    // A past report of the target version counts only if it came after the open order.
     const sinceMs = isOpen(row) ? row.orderedMs - clockSlackMs : Infinity;
     const noted = all.flatMap((one) => one.reported ?? []).filter((one) => one.atMs >= sinceMs);
     const versions = [latest, ...noted.map(({ version }) => version)];
     const reported = this.dialect.progress?.read(properties);
     const atMs = timesMs[this.dialect.progress?.property ?? ''] ?? 0;
+    // `kept` is progress that another node has stored in a cache before acknowledging it.
     const progress = [...all.flatMap((one) => [one.kept, one.progress]), reported && { ...reported, atMs }];
     return {
       isOnline: info.state === 'online' || row.isAsking,
@@ -112,6 +115,7 @@ export class DeviceContact {
       if (!maySend()) return { kind: 'unsent' };
       isOrdered = true;
       await this.dialect.order(send, order);
+      // `taken` means that the device accepted the order, and `unknown` that it may have arrived.
       return { kind: 'taken' };
     } catch (error) {
       const reason = readField(readField(error, 'details'), 'reason');
@@ -127,6 +131,7 @@ export class DeviceContact {
   /** Unsubscribes from the devices that are no longer being checked or updated, or from all if `isEnd`. */
   sweep(isEnd = false): void {
     for (const [row, subscription] of this.#reports) {
+      // `work` is set while a check or an order is in flight.
       if (!isEnd && (isOpen(row) || row.work !== undefined)) continue;
       subscription.stop();
       this.#reports.delete(row);
@@ -151,6 +156,8 @@ export class DeviceContact {
     if (this.#reports.has(row)) return;
     const { host, settings, onSign } = this.#deps;
     const { product, id } = nameToRef(row.device);
+    // An edge is a remote node that sends to this cluster. Its prefix is part of its devices' ids, and moves to the
+    // front of their topics.
     const prefix = edge === undefined ? '' : (host.parts.access.prefixOf?.(edge) ?? '');
     const subscription = host.bus.subscribe(
       prefix + reportTopic({ product, id: id.slice(prefix.length) }),

@@ -33,6 +33,7 @@ export interface FirmwareEvent {
   readonly sign: FirmwareStatus;
 }
 
+/** The bus subscriptions for one product and target version, which rollouts with the same settings share. */
 interface Source {
   readonly listeners: Listeners<FirmwareEvent>;
   readonly stop: () => void;
@@ -102,6 +103,7 @@ export class FirmwareStatusCache {
       const device = findDevice(product, event);
       if (device !== undefined) this.#record(device, { reported: { version, atMs: parts.clock.wallMs() } });
     };
+    // `broker: false` limits the subscription to reports that are published on this node.
     subscriptions.push(bus.subscribe(toPatterns(product, 'property/report'), onReport, { broker: false }));
     return { listeners, stop: () => subscriptions.forEach((subscription) => subscription.stop()) };
   }

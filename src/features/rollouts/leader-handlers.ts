@@ -51,6 +51,8 @@ export class LeaderHandlers {
     ...input
   }: AboutRollout<RolloutDeviceQuery>): Promise<RolloutDevicePage> {
     const rollout = this.#find(input);
+    // The rows are unsorted, so collect the `limit` smallest names after the cursor. Once the page has overflowed,
+    // `last` is its largest name.
     let found: DeviceRow[] = [];
     let last: string | undefined;
     const truncate = (): void => {
@@ -120,6 +122,7 @@ export class LeaderHandlers {
   #toStatus(rollout: RolloutDriver): RolloutStatus {
     const { head, rows } = rollout.machine;
     const { name, product, file, version, waves } = head.settings;
+    // A retired rollout has lost its document, and only waits for running updates to end.
     const state = head.state === 'retired' ? 'cancelled' : head.state;
     const left = state === 'cancelled' ? { waiting: 0, absent: 0, skipped: rows.counts.skipped + rows.waiting } : {};
     return withoutUndefined({
@@ -144,6 +147,7 @@ export class LeaderHandlers {
   }
 }
 
+/** Whether a scope permits every device that the filter of a rollout can select. */
 function covers(scope: InScope['scope'], { product, labels, devices }: RolloutSettings): boolean {
   // No device has an empty id, so only a selector for many devices can match `product/`.
   const names = devices ?? [`${product}/`];

@@ -1,7 +1,10 @@
 /**
- * A rollout is a firmware update of many devices, and an order instructs one device to update. Each `wire` is a method
- * of the rollout service. The device scope of a caller lists the devices that its role permits, and is passed along
- * with each request.
+ * The commands and HTTP endpoints for rollouts. A rollout is a firmware update of many devices, and an order instructs
+ * one device to update.
+ *
+ * In an operation, `wire` is a method of the rollout service, and `right` the required permission (`members` admits
+ * only nodes). `answer` handles the HTTP request, and `relay` a direct call of the method. Both add the caller's device
+ * scope, the devices that its role permits. `tenants` translates between a tenant's names and cluster-wide names.
  */
 import { choice, fields } from '../../config/kinds.js';
 import { ClusterError } from '../../base/errors.js';

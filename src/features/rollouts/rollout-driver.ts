@@ -123,6 +123,7 @@ export class RolloutDriver {
     return ['running', 'paused', 'halted'].includes(this.machine.head.state);
   }
 
+  /** The phase of the rollout's tenant while it is suspended or being removed. Otherwise undefined. */
   get tenantPhase(): TenantPhase | undefined {
     const tenant = findTenant(this.settings.name);
     return tenant === undefined ? undefined : this.#deps.host.parts.access.findTenant(tenant)?.phase;
@@ -144,6 +145,7 @@ export class RolloutDriver {
 
   start(): void {
     const { host, heard } = this.#deps;
+    // If device events were lost, a new listing repairs the rows.
     const onLoss = (): void => this.listSoon();
     const topic = `/device-state/${topicSegment(this.settings.product)}/*`;
     const states = host.bus.subscribe(topic, ({ value }) => this.#onState(value), { onGap: onLoss, onDropped: onLoss });
@@ -204,10 +206,12 @@ export class RolloutDriver {
     const row = this.machine.rows.find(device);
     if (row === undefined) return undefined;
     if (this.machine.onPull(row)) void this.#checkDevice(row);
-    // Wait for an order in flight. It must not arrive after the progress that this reply causes. A `work` of `look` is
-    // a check.
+    // Wait until no order is being sent (a `work` of `look` is only a check). Otherwise that order could reach the
+    // device after this reply has already started its update. For a device without an order, also wait for its check,
+    // which may issue one.
     const isSettled = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
     await waitUntil(host.parts.clock, pullWaitMs, isSettled, onStep);
+    // An order that the device has not confirmed (`has`) must be in the registry before it is handed out.
     if (row.state === 'ordered' && row.has !== 'yes') await stored();
     const order = isOpen(row) ? await this.#firmware.findOrder(row) : undefined;
     return this.machine.mayReplyToPull(row) ? order : undefined;
@@ -224,6 +228,7 @@ export class RolloutDriver {
     const { known, added, newer, isWhole } = await this.#readList(settings, capacity).finally(() => {
       if (settings === this.settings) this.#listedAt = clock.now();
     });
+    // Discard the listing if the document has changed meanwhile.
     if (settings !== this.settings || !this.isActive) return false;
     await visitInTurns(clock, machine.rows.all, (row) =>
       machine.onListed(row, known.get(row) ?? 'missing', newer.get(row.device)),
@@ -291,6 +296,8 @@ export class RolloutDriver {
     const row = this.machine.rows.find(device);
     if (row === undefined) return;
     this.#onStatus(row, sign);
+    // `pull` is the protocol's event with which a device requests its order. `isAsking` is set while such a request is
+    // being handled.
     if (name === this.#contact.dialect.pull?.event && !row.isAsking) void this.#replyToPull(device, data);
   }
 

@@ -30,6 +30,7 @@ export interface LeaderDeps extends Pick<RolloutDriverDeps, 'host' | 'files' | '
 
 /** Minimum pause between steps, so that nearby changes share one commit. */
 const batchDelayMs = 10;
+/** Time between two steps while a rollout is active, and while none is. */
 const [tickMs, idleMs] = [1000, 3_600_000];
 
 /**
@@ -84,6 +85,7 @@ export class RolloutLeader {
       wake: () => this.wake(),
       onStep: (listener) => this.onStep(listener),
       stored: () => this.stored(),
+      // A newer rollout has a device if it has a row for it that is not `skipped`.
       findNewer: (own, device) => {
         const newer = others(own).find(({ machine }) => {
           const state = replaces(machine.head, own.machine.head) ? machine.rows.find(device)?.state : undefined;
@@ -266,6 +268,7 @@ export class RolloutLeader {
     for (const [name, settings] of documents) {
       const known = current.get(name);
       const revision = known?.settings.revision ?? 0;
+      // A lower revision counts too if it is the one in the registry.
       const isNewer = settings.revision > revision || settings.revision === revisions.get(name);
       if (!revisions.has(name) || !isNewer || settings.revision === revision) continue;
       if (known !== undefined && isSameUpdate(known.machine.head, settings)) known.configure(settings);
@@ -274,6 +277,7 @@ export class RolloutLeader {
     }
   }
 
+  /** Starts a new rollout, and retires the earlier one of the same document. A pause carries over. */
   #begin(settings: RolloutSettings, earlier: RolloutDriver | undefined): void {
     const { clock, random } = this.#deps.host.parts;
     const nowMs = Math.floor(clock.wallMs());

@@ -79,6 +79,7 @@ export function rolloutHandlers(
     async *watch(given, call) {
       for (let last = ''; !call.signal.aborted; await sleep(host.parts.clock, watchIntervalMs)) {
         const now = await status(given, call);
+        // Yield only a status that differs from the previous one.
         if (last !== (last = JSON.stringify(now))) yield now;
         if (now.state !== 'running' && now.state !== 'paused') return;
       }
@@ -141,9 +142,11 @@ class LeaderRoute {
     local: Local<W>,
   ): Promise<WireOutput<W>> {
     const { parts, rpc, name } = this.#host;
+    // Stop two seconds before the caller's timeout, so that it gets this error instead.
     const endAt = parts.clock.now() + (wire.name === 'order' ? orderWaitMs : leaderWaitMs - 2000);
     let cause: unknown;
     for (;;) {
+      // If the leader is unknown, `node` is this node, and the loop just waits.
       const { term, leaderName: node = name } = this.#node;
       if (term !== undefined) return local(term, input);
       const timeoutMs = Math.floor(endAt - parts.clock.now());

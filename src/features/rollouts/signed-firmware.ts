@@ -49,6 +49,7 @@ export class SignedFirmware {
     const file = await this.check();
     if (file === undefined) return undefined;
     const { title, version } = this.#machine.head.settings;
+    // `ticket` is the signed part of the URL.
     const { size, sha256, url, ticket } = file;
     return withoutUndefined({ id: this.#machine.orderIdOf(row), title, version, size, sha256, url, ticket });
   }

@@ -68,6 +68,10 @@ export function isPoint(value: unknown): value is HistoryPoint {
   return typeof timeMs === 'number' && isStorableTime(timeMs);
 }
 
+/**
+ * Builds the topic of a device's records. `device` is `product/id`, and `toOwnName` removes the tenant's prefix from
+ * the product, because the root of the topic already names the tenant.
+ */
 function topicOf(device: string): string {
   const slash = device.indexOf('/');
   const [product, id] = [device.slice(0, slash), device.slice(slash + 1)];

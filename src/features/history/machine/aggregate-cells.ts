@@ -100,6 +100,7 @@ interface NumberCells extends AggregateCells {
   finish(): (number | null)[];
 }
 
+/** Returns `undefined` if the summary has no numeric readings, which `numbers` counts. */
 function sumOf({ numbers, sum }: Summary): number | undefined {
   return numbers === 0 ? undefined : sum;
 }
@@ -124,6 +125,7 @@ function createResultTotals(length: number, field: Exclude<keyof SeriesResults, 
     addResults(results) {
       const { periods, amounts } = results[field];
       for (const [at, period] of periods.entries()) {
+        // Results can include amounts from before and after the range of the query.
         if (period >= 0 && period < length) cells[period] = (cells[period] ?? 0) + (amounts[at] ?? 0);
       }
     },
@@ -131,6 +133,7 @@ function createResultTotals(length: number, field: Exclude<keyof SeriesResults, 
   };
 }
 
+/** Creates the cells of a mean, which divides each period's sum by its weight. */
 function createRatios(sums: NumberCells, weights: NumberCells): AggregateCells {
   return {
     add(item) {
@@ -156,6 +159,7 @@ function createPercentiles(length: number, fraction: number): AggregateCells {
   const cells = createGaps<number[]>(length);
   const pick = (numbers: readonly number[]): number | null => {
     const sorted = Float64Array.from(numbers).toSorted();
+    // A typed array sorts `NaN` last.
     if (Number.isNaN(sorted.at(-1))) return null;
     const position = fraction * (sorted.length - 1);
     const [low = 0, high = 0] = [sorted[Math.floor(position)], sorted[Math.ceil(position)]];

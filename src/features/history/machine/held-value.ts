@@ -3,7 +3,10 @@ import { hourMs } from './periods.js';
 import { periodOf, type Periods, type SeriesResults } from './series-results.js';
 import { type Summary, valueToNumber } from './summary.js';
 
-/** Maximum time for which a reading holds until the next one. It equals how far back a query searches for a reading. */
+/**
+ * Maximum time for which a reading counts as the value of its property if no other reading follows. It equals how far
+ * back a query searches for a reading.
+ */
 export const heldMsMax: number = 64 * 24 * hourMs;
 
 /** The parameters of time-weighted aggregates. */
@@ -14,7 +17,9 @@ export interface HeldPlan extends Periods {
   readonly state: string | undefined;
 }
 
-/** Whether all readings of a summary are the same number. */
+/**
+ * Whether all readings of a summary are the same number. `count` counts all readings, and `numbers` the numeric ones.
+ */
 export function isConstant({ count, numbers, min, max }: Summary): boolean {
   return numbers === count && min === max;
 }
@@ -43,6 +48,7 @@ export class HeldValue {
     if (count === 1 || lastMs <= this.#plan.fromMs || firstMs >= this.#plan.toMs) return true;
     const mean = meanBeforeLast(summary);
     this.#hold(firstMs, lastMs, mean, this.#estimateShare(summary, mean));
+    // The result is also exact if all readings are strings and no `state` is queried, because they then add nothing.
     return isConstant(summary) || (summary.numbers === 0 && this.#plan.state === undefined);
   }
 
@@ -92,6 +98,7 @@ export class HeldValue {
       if (number === undefined) continue;
       integral.add(period, number * length);
       hours.add(period, length);
+      // The span reaches the end of the period, so its value is the period's last one.
       if (endMs <= toMs) sumOfLast.add(period, number);
     }
   }

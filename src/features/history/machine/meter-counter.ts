@@ -1,7 +1,11 @@
 /**
- * A meter is a device property that counts upwards, such as the kWh of an electricity meter. A step is its rise from
- * one reading to the next. It is steady after a long run of positive readings without a fall. A summary has the
- * statistics of consecutive readings (count, extremes, first and last), but not the readings themselves.
+ * Computes the consumption of a meter for history queries. A meter is a device property that counts upwards, such as
+ * the kWh of an electricity meter. A step is its rise from one reading to the next. A meter is "steady" after a long
+ * run of positive readings without a fall.
+ *
+ * A summary has the statistics of consecutive readings, but not the readings themselves. Its `count` counts all
+ * readings, and `numbers` the numeric ones. Its `increase` is a naive consumption that takes every fall for a restart
+ * at 0.
  */
 import { advance, isNear, type Meter, undo } from '../api/machine/meter.js';
 import { hourMs } from './periods.js';
@@ -12,8 +16,8 @@ import { meterStep, replacedMarker, type Summary } from './summary.js';
 /** Factor by which a meter may speed up within an hour, compared with its previous steps. */
 const speedUpFactorMax = 10;
 /**
- * Most typical steps that a restarted meter is expected to count before its first reading. A higher first reading is a
- * "high restart".
+ * A restarted meter is expected to have counted at most this many times its last step before its first reading. A
+ * higher first reading is a "high restart".
  */
 const restartStepsMax = 100;
 
@@ -33,8 +37,10 @@ export class MeterCounter {
   readonly #increase: Amounts;
   readonly #run = new SteadyRun();
   /**
-   * State of the fall detection. Undefined before the first number, and after `replacedMarker`, the reading that marks
-   * the replacement of a meter.
+   * State of the fall detection: the baseline from which the next step is counted (`from`), the last two steps (`step`
+   * and `earlierStep`), the reading before the last step (`before`), and the last reading before a presumed restart
+   * (`total`). Undefined before the first number, and after `replacedMarker`, the reading that marks the replacement of
+   * a meter.
    */
   #meter: Meter | undefined;
   /** `#meter.from` with full precision, which a long integer loses as a `number`. */
@@ -80,8 +86,9 @@ export class MeterCounter {
   #addNumbers(summary: Summary): boolean {
     const { count, numbers, firstNumber, lastNumber, firstMs, lastMs, increase } = summary;
     const hasFallen = falls(summary);
-    // A counted fall would have added the whole counter. If `increase` is lower, a string between these numbers has
-    // marked a replacement.
+    // The summary's own `increase` is exact for a boolean, and after a replacement of the meter. A replacement shows as
+    // a fall with a string among the readings and an `increase` below the last number, because a fall that was counted
+    // as a restart would have added at least that number.
     if (isSwitch(summary) || (hasFallen && count > numbers && increase < lastNumber)) {
       this.#addAsStored(summary);
       return true;
@@ -148,12 +155,15 @@ export class MeterCounter {
     const reading = Number(number);
     const { total } = meter;
     this.#increase.takeBack(undo(meter, reading));
+    // `undo` changes `total` if the last restart has turned out to be a wrong reading.
     if (total !== meter.total && this.#isLastHigh) this.#highRestarts -= 1;
+    // Follow the baseline if `undo` has rolled it back.
     if (meter.from !== Number(this.#exact)) this.#exact = meter.from;
     const consumption = advance(meter, reading);
     const hasRisen = number >= this.#exact;
     this.#increase.add(period, hasRisen ? meterStep(this.#exact, number) : consumption);
     if (hasRisen || consumption !== 0) this.#exact = number;
+    // A fall that counts as consumption is a restart.
     if (!hasRisen && consumption !== 0) this.#noteRestart(meter, period);
   }
 
@@ -193,6 +203,7 @@ export function findAmbiguous(all: readonly Summary[]): Set<Summary> {
   const summaries = all.filter((summary) => summary.numbers > 0 && !isSwitch(summary));
   const ambiguous = new Set(all.filter(({ count, numbers }) => count > numbers && summaries.length > 0));
   const run = new SteadyRun();
+  // The latest summaries with steps, which become ambiguous if a fall follows.
   let rising: Summary[] = [];
   let isDisturbed = false;
   for (const [at, summary] of summaries.entries()) {
@@ -227,6 +238,7 @@ function staysHigh({ firstNumber, lastNumber, min }: Summary, meter: Meter | und
   const steps = [meter?.step ?? 0, meter?.earlierStep ?? 0].filter((step) => step > 0);
   if (min > speedUpFactorMax * Math.min(...steps)) return true;
   const known = [meter?.from ?? 0, firstNumber, lastNumber];
+  // Without any known step, a positive minimum is no restart if at least two of these readings are close to it.
   return steps.length === 0 && min > 0 && known.filter((one) => isNear(Number(min), Number(one))).length > 1;
 }
 
@@ -240,7 +252,10 @@ function seemsToRestartOften(summary: Summary, step = 0): boolean {
   if (isNear(max, Number(min))) return false;
   // If the meter is at its peak at both ends, wrong readings are more likely than restarts.
   const endsAtPeak = [firstNumber, lastNumber].every((end) => end <= 0 || isNear(max, Number(end)));
+  // For a summary of an hour or more, assume several restarts unless both its ends and its mean are near the peak.
   if (lastMs - firstMs >= hourMs) return !(endsAtPeak && isNear(max, sum / numbers));
+  // A meter that cannot reach the peak within these readings has not restarted several times. Otherwise it has, if the
+  // values from which it fell add up to clearly more than one peak.
   const isTooSlow = step > 0 && speedUpFactorMax * step * numbers < max;
   return !endsAtPeak && !isTooSlow && sumFallen(summary) > 1.5 * max;
 }

@@ -79,6 +79,7 @@ export function findPeriod(startsMs: readonly number[], timeMs: number): number 
   return startsMs[before] === timeMs ? before : before - 1;
 }
 
+/** Returns the offset of a time zone from UTC at a time, in milliseconds. */
 type Offsets = (timeMs: number) => number;
 
 function openZone(zone: string): Offsets {

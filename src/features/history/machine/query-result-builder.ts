@@ -101,6 +101,7 @@ export class QueryResultBuilder {
         const before = this.#before.get(series);
         for (const [aggregate, cells] of series) {
           const list = cells.finish();
+          // Prepend the period before the range while gaps are filled, so that a leading gap has a value to start from.
           if (before !== undefined) list.unshift(before.cells.get(aggregate)?.finish()[0] ?? null);
           fillGaps(list, aggregate, fill, before === undefined ? startsMs : [before.startMs, ...startsMs]);
           if (before !== undefined) list.shift();

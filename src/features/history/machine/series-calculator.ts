@@ -12,7 +12,10 @@ export interface SeriesNeeds {
    * readings.
    */
   readonly meter: boolean;
-  /** The last reading of each period, and the last one before the range. */
+  /**
+   * Whether the value that is in effect over time is needed. That takes the last reading of each period, and the last
+   * one before the range.
+   */
   readonly held: boolean;
   /** Every change of the value within the periods. */
   readonly changes: boolean;
@@ -80,7 +83,10 @@ export class SeriesCalculator {
     const coarse = meter ? findAmbiguous(summaries) : new Set<Summary>();
     for (const summary of summaries) {
       const spansPeriods = periodOf(this.#plan, summary.firstMs) !== periodOf(this.#plan, summary.lastMs);
+      // `numbers` counts the numeric readings. Strings matter only if `hoursInState` measures the time in a given
+      // `state`.
       const matters = summary.numbers > 0 ? changes || sorts > 0 : changes && this.#plan.state !== undefined;
+      // A summary of up to two readings contains both of them, as its first and last.
       if (summary.count <= 2) coarse.delete(summary);
       else if (spansPeriods || (matters && this.#isInRange(summary) && !isConstant(summary))) coarse.add(summary);
     }

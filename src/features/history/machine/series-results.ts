@@ -47,11 +47,15 @@ export class Amounts {
  * readings, and not on each period alone.
  */
 export class SeriesResults {
+  /** The consumption of a meter, which is a property that counts upwards. */
   readonly increase = new Amounts();
+  /** The value multiplied by the hours for which it was in effect. */
   readonly integral = new Amounts();
   /** The hours during which the series had a numeric value. */
   readonly hours = new Amounts();
+  /** The hours during which the value equalled the `state` of the query. */
   readonly hoursInState = new Amounts();
+  /** The value at the end of each period, which a query sums over the devices of a group. */
   readonly sumOfLast = new Amounts();
   /** The readings of each period, for percentiles. `NaN` stands for unknown readings. */
   readonly numbers = new Map<number, number[]>();

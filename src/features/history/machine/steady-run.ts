@@ -17,8 +17,9 @@ export const steadyReadings = 16;
  * Tracks the current run of a meter's readings that are positive and non-decreasing. The meter is *steady* when the run
  * has `steadyReadings` readings and has risen.
  *
- * A steady meter forgets its earlier state, so no correction reaches across such a run. All queries that read from one
- * run to the next therefore classify the readings between them in the same way (decision 105).
+ * `MeterCounter` discards its earlier state when a meter is steady, so no correction reaches across such a run. All
+ * queries that read from one run to the next therefore classify the readings between them in the same way (decision
+ * 105).
  */
 export class SteadyRun {
   #count = 0;
@@ -62,6 +63,7 @@ export function showsSteadyMeter(summaries: readonly Summary[]): boolean {
   let steps = 0;
   for (const summary of summaries) {
     const { numbers, firstNumber, lastNumber } = summary;
+    // `numbers` counts the numeric readings of a summary.
     if (numbers === 0) continue;
     if (!run.isSteadyAt(firstNumber) || !isRising(summary)) steps = 0;
     else steps += Number(firstNumber > run.last) + Number(lastNumber > firstNumber);

@@ -60,6 +60,10 @@ export class AggregateReader {
   readonly #context: ReaderContext;
   readonly #builder: QueryResultBuilder;
   readonly #groupOf: (device: string) => string;
+  /**
+   * What the aggregates need: the increase of a counter (`meter`), the value in effect over time (`held`), every change
+   * of that value (`changes`), or all readings (`percentiles`).
+   */
   readonly #needs: SeriesNeeds;
   /** Whether any aggregate needs a `SeriesCalculator`. */
   readonly #needsCalculator: boolean;
@@ -134,6 +138,10 @@ export class AggregateReader {
     }
   }
 
+  /**
+   * Binds a store to this query and its budget. `promised` has each store's earlier statement on how complete its data
+   * is, which is passed back to the store with every read.
+   */
   #open(store: NamedStore): SeriesSource {
     const { cancel, promised, pause, notes } = this.#context;
     const { aggregates: requested, nowMs } = this.#plan;
@@ -185,6 +193,9 @@ export class AggregateReader {
     return table;
   }
 
+  /**
+   * Adds summaries from before and after the range to the table. If they are too large, the result gets a note instead.
+   */
   async #searchOutsideRange(source: SeriesSource, store: NamedStore, table: SeriesTable): Promise<void> {
     const { nowMs } = this.#plan;
     const retention = { fromMs: Math.max(0, Math.floor((nowMs - store.keepSummariesMs) / dayMs) * dayMs), toMs: nowMs };
@@ -202,6 +213,10 @@ export class AggregateReader {
     }
   }
 
+  /**
+   * Adds one series to the result, with notes on what is only estimated. `before`, `inside` and `after` are its
+   * summaries relative to the range.
+   */
   async #add(source: SeriesSource, store: NamedStore, series: Series): Promise<void> {
     const { device, property, periods, before, inside, after } = series;
     const group = this.#groupOf(device);
@@ -215,10 +230,13 @@ export class AggregateReader {
     await feedSeries(source, series, [...before, ...inside, ...after], calculator);
     this.#bufferedBytes = bufferedBytes;
     const results = calculator.finish();
+    // A series without readings in the range still counts if an earlier value is in effect there.
     if (inside.length > 0 || results.hoursInState.periods.length > 0) {
       this.#builder.addResults(group, property, results);
     }
     const sides = ['before', 'after'] as const;
+    // A meter is steady after a long run without a fall. If none was found on one side of the range, falls near that
+    // end may be classified differently by other queries.
     if (sides.some((side) => !calculator.wasSteady(side) && isTooUnsteady(series, side))) {
       this.#context.notes.add(unsteadyNote);
     }
@@ -234,10 +252,12 @@ export class AggregateReader {
    */
   async #addPeriodsBefore(source: SeriesSource, table: SeriesTable): Promise<void> {
     const { every, zone, aggregates, fromMs, properties } = this.#plan;
+    // For `last`, the last reading is enough. The other aggregates need the summary of its whole period.
     const needsPeriod = aggregates.some((name) => name !== 'last' && filledFromBefore.has(name));
     const byStart = new Map<number, Set<Series>>();
     for (const series of listSeries(table)) {
       const latest = series.before.at(-1);
+      // Skip a series that has no earlier reading, or no gap in its first period.
       if (latest === undefined || series.periods[0] === 0) continue;
       if (this.#fill === 'linear' && series.inside.length === 0) continue;
       const { last, lastMs } = latest;

@@ -100,6 +100,8 @@ export async function chooseDevices(
   const named = criteria.devices?.map(toName);
   if (named !== undefined) await requireDevices(context, scope, named);
   const stores = chooseStores(context.stores, criteria);
+  // Only the device directory knows labels and parents. Without such a filter, the devices are those that the query
+  // names, or those that have data in the stores.
   const isByDirectory = criteria.parent !== undefined || Object.keys(criteria.labels ?? {}).length > 0;
   const hasLabelScope = named === undefined && hasLabelSelector(scope);
   const isLabelled = isByDirectory || needsLabels || hasLabelScope;
@@ -135,6 +137,7 @@ export async function requireDevices(
   scope: readonly string[] | undefined,
   devices: readonly string[],
 ): Promise<void> {
+  // A device that the scope does not allow by its name may still be allowed by its labels.
   const open = [...new Set(devices)].filter((device) => !isInScope(scope, device));
   const hasLabels = hasLabelSelector(scope);
   for (let at = 0; at < open.length; at += 1000) {
@@ -169,6 +172,7 @@ async function readLabels(
   const { product, labels, parent, scope, devices } = criteria;
   const query = withoutUndefined({ product, labels, parent, scope, devices: devices?.map(toName), limit: 1000 });
   const found = new Map<string, Labels>();
+  // `after` is the cursor: empty for the first page, and undefined after the last.
   for (let after: string | undefined = ''; after !== undefined;) {
     const page: DevicePage = await listDirectory({ ...query, after });
     for (const info of page.devices) found.set(info.device, info.labels ?? {});
@@ -179,6 +183,10 @@ async function readLabels(
   return found;
 }
 
+/**
+ * Lists the allowed devices that have data in the stores. Unless the query names a history, products that another
+ * history now records are omitted with a note.
+ */
 async function listStored(
   { stores: all, cancel, pause, notes, promised }: QueryContext,
   { product, history }: DeviceCriteria,

@@ -14,7 +14,8 @@ const notesMax = 20;
 
 /**
  * Waits until the stores have caught up as far as they can, and returns the time up to which all are complete. Must be
- * called before a query reads anything.
+ * called before a query reads anything. It saves each store's response in `promised`, which later reads pass back to
+ * that store.
  */
 export async function catchUp(
   { cancel, notes, promised }: QueryContext,

@@ -28,6 +28,7 @@ export async function correctLatest(
   { device, fromMs, toMs, properties }: DeviceRange,
   latest: readonly LastValue[],
 ): Promise<readonly LastValue[]> {
+  // A path is deleted if it is one of `properties` or lies below one. Without `properties`, all paths are.
   const isDeleted = (path: string): boolean => properties?.some((one) => `${path}.`.startsWith(`${one}.`)) ?? true;
   const stale = latest.filter(
     (one) => toReadingMs(one) >= fromMs && toReadingMs(one) < toMs && listPaths(one).some(isDeleted),
@@ -58,6 +59,7 @@ function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: str
   // Connection 0 means that it is unknown. Values are then ordered by time alone, so an earlier reading could not
   // replace this one.
   const isOrdered = order !== undefined && order[0] > 0;
+  // Rebuilds a possibly nested value, with each deleted field replaced by its earlier reading or omitted.
   const restore = (path: string, own: unknown): unknown => {
     if (hasFields(own)) {
       const fields = Object.entries(own)
@@ -67,11 +69,13 @@ function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: str
     }
     if (!isDeleted(path)) return own;
     const last = isOrdered ? earlier.get(path)?.last : undefined;
+    // `nestReadings` converts a stored reading back to the form that it had in the report.
     return last === undefined ? undefined : nestReadings({ last })['last'];
   };
   const timesMs = listPaths(stale).map((path) =>
     isDeleted(path) ? (earlier.get(path)?.lastMs ?? 0) : toReadingMs(stale),
   );
+  // The replacement gets the time of its newest field, or keeps the old time if no field is left.
   const place = isOrdered
     ? { timeMs: Math.max(...timesMs) || timeMs, order: toNextOrder(order) }
     : { timeMs: timeMs + 1 };
@@ -79,9 +83,9 @@ function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: str
 }
 
 /**
- * The time under which the history has stored a latest value. The value's own time is the device's time, rounded up but
- * never into the future. A replacement (fractional `arrival`) has the order of another reading, so its own time is
- * used.
+ * Returns the time under which the history has stored a latest value. That is the device's timestamp (`ownMs`) if there
+ * is one, because `timeMs` is that timestamp rounded up and capped at the present. A replacement, which has a
+ * fractional `arrival`, carries the order of the deleted reading, so its `timeMs` is used.
  */
 function toReadingMs({ 1: timeMs, 4: order }: LastValue): number {
   return (Number.isInteger(order?.[1]) ? order?.[3] : undefined) ?? timeMs;

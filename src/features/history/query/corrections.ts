@@ -52,7 +52,8 @@ export async function removeRange(given: unknown, context: QueryContext, nowMs: 
   const store = await chooseStore(context, request, [device]);
   const { readings } = await measure(context, store, range);
   if (request.dryRun) return { readings };
-  // Delete even if no readings were counted: the store may lag, and a summary is counted only at its first reading.
+  // Delete even if no readings were counted. The store may lag, and an hourly summary that overlaps the range is
+  // counted only if its first reading is inside it.
   await store.open().removeRange(range, context.cancel);
   // Only the product's current history has the latest reading.
   if (context.stores.find(productOf(device))?.name === store.name) {
@@ -77,6 +78,7 @@ export async function move(given: unknown, context: QueryContext): Promise<Histo
   const [earlier, later] = other.firstMs < own.firstMs ? [other, own] : [own, other];
   const { meters, merge, dryRun } = request;
   const markMs = earlier.lastMs + 1;
+  // A marker needs a free millisecond between the readings of the two devices.
   if (meters.length > 0 ? later.firstMs <= markMs : later.firstMs < markMs && !merge) {
     const both = `from ${timeToText(later.firstMs)} to ${timeToText(Math.min(own.lastMs, other.lastMs))}`;
     const remedy = `delete those of one device${meters.length > 0 ? '' : ', or give merge to mix them'}`;
@@ -99,6 +101,7 @@ function toMoment(time: unknown, zoneName: string, nowMs: number): TimeRange {
   return { fromMs, toMs: fromMs + 1 };
 }
 
+/** Checks the caller's access to the devices, and returns the single store that has them all. */
 async function chooseStore(
   context: QueryContext,
   request: DeviceCriteria,
@@ -112,6 +115,7 @@ async function chooseStore(
   throw invalidOptions(`no one history has ${devices.join(' and ')}: export the readings, and import them`);
 }
 
+/** Counts a device's readings in a range. Without any, `firstMs` is `Infinity`, so that nothing overlaps them. */
 async function measure(
   { cancel }: QueryContext,
   store: NamedStore,

@@ -54,6 +54,7 @@ export async function feedSeries(
 ): Promise<void> {
   let summaries = given;
   let coarse = calculator.findCoarse(summaries);
+  // The condition on the times selects summaries that cross the start of an hour.
   const longRuns = findRuns(summaries, (one) => coarse.has(one) && one.firstMs < one.lastMs - (one.lastMs % hourMs));
   if (longRuns.length > 0) {
     summaries = await splitIntoHours(source, name, summaries, longRuns);
@@ -91,6 +92,7 @@ function findRuns(summaries: readonly Summary[], isSelected: (summary: Summary) 
   return runs;
 }
 
+/** Replaces the summaries of each run by hourly summaries, as far as the budget allows. */
 async function splitIntoHours(
   source: SeriesSource,
   { device, property }: SeriesName,

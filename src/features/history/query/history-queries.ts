@@ -117,6 +117,7 @@ export class HistoryQueries {
     const request = read(queryFields.query, given ?? {}, { of: 'a query' });
     const { zone, by, fill, properties, valuesMax } = request;
     const aggregates = [...new Set(request.aggregates)];
+    // `majorityMs` is the current time according to most machines of the cluster.
     const requestedRange = readRange(request, majorityMs(this.#deps.clock));
     const [every, state] = [readEvery(request.every, zone), readState(request.state)];
     const periods = listPeriodsInSlices({ ...requestedRange, every, zone });
@@ -167,6 +168,7 @@ export class HistoryQueries {
     const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, { range: position });
     const completeness = toCompleteness(completeUntilMs, asking.notes);
     const items: HistoryPoint[] = [];
+    // The estimated length of the page as JSON.
     let weight = 0;
     for await (const points of readPoints(asking, parts, { ...range, properties: request.properties }, position)) {
       for (const point of points) {
@@ -205,6 +207,8 @@ export class HistoryQueries {
     const completeness = toCompleteness(completeUntilMs, asking.notes);
     const query = { ...range, fromMs: position?.timeMs ?? range.fromMs, kinds: request.kinds, name: request.name };
     const items: HistoryEntry[] = [];
+    // `mark` counts the entries seen so far that have the time `timeMs`. The next page starts at that time, and skips
+    // as many.
     let [weight, timeMs, mark] = [0, -1, 0];
     const sorted = sources.toSorted((one, other) => (one.store.name < other.store.name ? -1 : 1));
     for await (const entry of readEntries(asking, sorted, query)) {
@@ -219,7 +223,10 @@ export class HistoryQueries {
     return { items, ...completeness };
   }
 
-  /** Writes points. Without `skipsFaults`, one invalid point fails the whole call. */
+  /**
+   * Writes points. One invalid point fails the whole call, unless `skipsFaults` is set: invalid points are then listed
+   * in the result's `faults`.
+   */
   async write(given: unknown, cancel: CancelToken): Promise<WriteResult> {
     const { points, scope, dryRun, skipsFaults } = read(writeFields, given ?? {}, { of: 'write' });
     const context = this.#createContext(cancel);
@@ -257,6 +264,7 @@ export class HistoryQueries {
     await requireDevices(this.#createContext(cancel), request.scope, [device]);
     const tenant = findTenant(device);
     const stores = this.#deps.stores.list(tenant).filter((store) => store.tenant === tenant);
+    // This throws `not-found`, because no history records the product.
     if (stores.length === 0) requireStore(this.#deps.stores, productOf(device));
     for (const store of stores) await store.open().remove(device, cancel);
   }
@@ -301,7 +309,8 @@ export class HistoryQueries {
     // A range from 0 means all data, and needs no note. The margin of a second keeps a range such as 30d from getting a
     // note only because the query takes time.
     for (const store of fromMs > 0 ? stores : []) noteAge(context.notes, store, kept, nowMs - fromMs - 1000);
-    // A product that has not reported since it moved has no devices in its new history.
+    // A product that has not reported since it moved to another history has no devices in the new one. `devices:
+    // undefined` makes `#noteMoved` list them in the old one.
     const isSilent = chosen.parts.length === 0 && request.product !== undefined;
     const sources = isSilent ? stores.map((store) => ({ store, devices: undefined })) : joinParts(chosen.parts);
     if (request.history === undefined) await this.#noteMoved(context, request, sources, range);
@@ -361,6 +370,7 @@ function joinParts(parts: readonly StorePart[]): readonly StorePart[] {
   }));
 }
 
+/** Returns the group of a device in the result. Devices that lack the label form the group `''`. */
 function toGroup(by: string, label: string | undefined, device: string, labels: Labels = {}): string {
   if (label !== undefined) return findLabel(labels, label) ?? '';
   return by === 'all' ? 'all' : device;

@@ -28,6 +28,7 @@ export function nestReadings(readings: Readonly<Record<string, HistoryValue>>): 
   return toFields(root);
 }
 
+/** Splits a path at its dots. A backslash escapes the next character. */
 function splitPath(path: string): string[] {
   if (!path.includes('\\')) return path.split('.');
   const keys = [''];

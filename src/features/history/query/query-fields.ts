@@ -90,6 +90,7 @@ export interface TimeRange {
 
 /** Resolves `from` and `to`. `to` defaults to now, and `from` to one hour before `to`. Throws `invalid-options`. */
 export function readRange({ from, to, zone }: Pick<RangeRequest, 'from' | 'to' | 'zone'>, nowMs: number): TimeRange {
+  // `to` is exclusive, so one millisecond is added to include the present.
   const toMs = to === undefined ? nowMs + 1 : readTime('to', to, zone, nowMs);
   const fromMs = from === undefined ? Math.max(0, toMs - 3_600_000) : readTime('from', from, zone, nowMs);
   if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
@@ -130,7 +131,10 @@ function parseTimeMs(given: string, zone: string, nowMs: number): number | undef
   // Only long numbers are timestamps. A short one is probably a year, or a duration without its unit.
   if (/^(?:0|\d{11,})$/.test(given)) return Number(given);
   const written = findWrittenTime(given);
+  // Anything that is not a date is a duration before now. `NaN` makes the caller reject it.
   if (written === undefined) return nowMs - (findDurationMs(given.replace(/^-/, '')) ?? Number.NaN);
+  // `clockMs` is the written date and time, read as if it were UTC. Without a written offset, it is a local time in
+  // `zone`.
   const { clockMs, offsetMs } = written;
   return offsetMs === undefined ? toTimeInZone(clockMs, openZone(zone)) : clockMs - offsetMs;
 }

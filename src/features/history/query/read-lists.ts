@@ -34,6 +34,8 @@ export async function* readPoints(
       position && devices.includes(last) ? [{ ...selection, devices: [last], fromMs: position.timeMs + 1 }] : [];
     for (const one of [...resumed, rest]) {
       if (one.devices.length === 0 || one.fromMs >= one.toMs) continue;
+      // `promised` has each store's earlier statement on how complete its data is, which is passed back with every
+      // read.
       for await (const points of store.open().readPoints(one, cancel, promised.get(store.name))) {
         for (const batch of toBatches(points)) {
           yield batch;
@@ -67,6 +69,7 @@ export async function* readEntries(
   }
   const readers = sources.map(readOne);
   try {
+    // The next entry of each source, or `undefined` once the source has ended.
     const heads = await Promise.all(readers.map(async (reader) => (await reader.next()).value));
     for (;;) {
       const timesMs = heads.map((head) => head?.timeMs ?? Infinity);

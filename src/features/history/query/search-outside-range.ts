@@ -30,6 +30,9 @@ export type SeriesTable = ReadonlyMap<string, Map<string, Series>>;
 
 /** What to search for outside a range. */
 export interface SearchPlan extends Omit<StoreSelection, 'devices'> {
+  /**
+   * `meter` is set if the query needs the increase of a meter, and `held` if it needs the value in effect at each time.
+   */
   readonly needs: SeriesNeeds;
   /** How a gap at the start is filled from earlier readings. Undefined if it is not. */
   readonly fill: 'previous' | 'linear' | undefined;
@@ -40,7 +43,8 @@ export interface SearchPlan extends Omit<StoreSelection, 'devices'> {
 const dayMs = 24 * hourMs;
 /**
  * Distances from the range to which the search widens step by step, so that it is cheap where readings are frequent.
- * The last one finds a yearly reading.
+ * `heldMsMax` (64 days) is the longest time for which a reading stays in effect. The last distance finds a yearly
+ * reading.
  */
 const distancesMs = [3 * hourMs, dayMs, 8 * dayMs, heldMsMax, 512 * dayMs];
 /**
@@ -103,6 +107,7 @@ export async function searchOutsideRange(
     for await (const items of source.summarize({ ...selection, fromMs, toMs, startsMs })) {
       for (const item of items) {
         const known = table.get(item.device)?.get(item.property);
+        // Keep only series that need more summaries, and new series of the devices that are scanned for them.
         if (known === undefined ? !searched.has(item.device) : !wanting.has(known)) continue;
         const series = openSeries(table, item);
         wanting.add(series);
@@ -110,6 +115,7 @@ export async function searchOutsideRange(
       }
       await source.pause();
     }
+    // Keep time order: prepend when searching backwards, and append when searching forwards.
     for (const [series, summaries] of found) series[side].splice(isBack ? 0 : Infinity, 0, ...summaries);
     [nearMs, reachedMs] = [farMs, distanceMs];
   }
@@ -161,6 +167,10 @@ async function listSearchTargets(
   return { devices, properties, wanting, searched };
 }
 
+/**
+ * Whether to scan a device for properties that have no reading in the range, but an earlier value that is still in
+ * effect.
+ */
 function mayHaveMoreSeries(
   known: ReadonlyMap<string, Series>,
   plan: SearchPlan,
@@ -169,10 +179,16 @@ function mayHaveMoreSeries(
   const { needs, fill, properties } = plan;
   const searchedMs = needs.held ? heldMsMax : fill === 'previous' ? previousMs : 0;
   if (side === 'after' || reachedMs >= searchedMs) return false;
+  // Without a list of properties, nothing shows that one is missing. A device that already has a series is then scanned
+  // for one day at most.
   if (properties === undefined) return known.size === 0 || (needs.held && reachedMs < dayMs);
   return properties.some((path) => !known.has(path) && ![...known.keys()].some((name) => isSelected(name, [path])));
 }
 
+/**
+ * Whether a series needs another search step: for a steady meter, or for an earlier value because it has none yet. A
+ * gap is filled only if the first period (index 0) is empty.
+ */
 function needsMore(series: Series, { needs, fill }: SearchPlan, progress: Progress): boolean {
   if (needs.meter && meterNeedsMore(series, progress)) return true;
   if (progress.side === 'after' || series.before.length > 0 || progress.reachedMs >= heldMsMax) return false;
@@ -181,6 +197,7 @@ function needsMore(series: Series, { needs, fill }: SearchPlan, progress: Progre
 
 function meterNeedsMore(series: Series, { side, reachedMs }: Progress): boolean {
   if (!needsSteadyMeter(series, side) || isTooUnsteady(series, side)) return false;
+  // Beyond `heldMsMax`, the search continues only for a meter that is read so rarely that few readings were found.
   return reachedMs < heldMsMax || countNumbers(series[side]) < 2 * steadyReadings;
 }
 
@@ -192,10 +209,12 @@ export function isTooUnsteady(series: Series, side: Progress['side']): boolean {
   return countNumbers(outside.filter(falls)) >= limit && needsSteadyMeter(series, side);
 }
 
+/** Whether the increase in the range can still depend on readings further out on this side. */
 function needsSteadyMeter(series: Series, side: Progress['side']): boolean {
   const inside = series.inside.filter(({ numbers }) => numbers > 0);
   const before = series.before.findLast(({ numbers }) => numbers > 0)?.lastNumber;
   if (inside.length === 0) return false;
+  // A boolean (`isSwitch`) needs only the one reading before the range.
   if (inside.every(isSwitch)) return side === 'before' && before === undefined;
   // A reading that equals its predecessor adds nothing, whatever the meter does before or after.
   if (inside.every(({ min, max }) => min === before && max === before)) return false;

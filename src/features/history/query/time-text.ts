@@ -26,6 +26,7 @@ export function findWrittenTime(text: string): WrittenTime | undefined {
   const date = `${year}-${month.padStart(2, '0')}-${day.padStart(2, '0')}`;
   const clockMs = textToTime(`${date}T${toIsoClock(clock)}Z`);
   if (clockMs === undefined || Number(day) > countDays(Number(year), Number(month))) return undefined;
+  // The groups from index 5 on are the zone: `Z` or `UTC`, or a sign, hours and minutes.
   return { clockMs, offsetMs: findOffsetMs(clock.slice(5)) };
 }
 

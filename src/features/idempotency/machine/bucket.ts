@@ -34,11 +34,13 @@ export interface Outcome {
 export interface Attempt {
   /** The registry path of the record for the idempotency key. */
   readonly path: string;
+  /** A random id that identifies the attempt in the record. */
   readonly id: string;
   /** The hash of everything that must be equal in a retry. */
   readonly input: string;
   /** Whether the method is declared safe to repeat. It then runs again unless a value or a declared error is stored. */
   readonly idempotent: boolean;
+  /** How long the record is retained. */
   readonly keepMs: number;
 }
 
@@ -54,6 +56,7 @@ export interface Step {
   readonly text?: string;
 }
 
+/** The stored record of an idempotency key. It has no `outcome` while the handler runs, or if its node has died. */
 interface KeyRecord {
   readonly format: 1;
   readonly attempt: string;
@@ -74,6 +77,7 @@ export function toClaimPath(path: string): string {
 export class Bucket {
   readonly #path: string;
   readonly #nowMs: number;
+  /** The revision of the bucket's own key, or 0 if that does not exist yet. */
   readonly #revision: number;
   readonly #paths: ReadonlySet<string>;
   /** The unexpired records by path. A record of an unknown format is `undefined`. */
@@ -90,6 +94,7 @@ export class Bucket {
     this.#revision = entries.find((entry) => entry.path === path)?.revision ?? 0;
     this.#paths = new Set(entries.map((entry) => entry.path));
     for (const entry of entries) {
+      // Skip the bucket's own key and the claims, which are the entries with a session.
       if (entry.path === path || entry.session !== undefined) continue;
       const record = readRecord(entry.value);
       const isEnded = record !== undefined && !this.#paths.has(toClaimPath(entry.path));
@@ -139,8 +144,9 @@ export class Bucket {
   }
 
   /**
-   * Builds the commit that stores the outcome. No outcome means that the handler has done nothing, so the key is freed,
-   * and a `begin` that is still in flight fails.
+   * Builds the commit that stores the outcome. No outcome means that the handler has done nothing, so the key is freed.
+   * If the attempt has no open record, only the bucket's own key is written, which makes a `begin` that is still in
+   * flight fail.
    */
   end(attempt: Attempt, outcome: Outcome | undefined): RegistryCommit {
     const { path, id } = attempt;

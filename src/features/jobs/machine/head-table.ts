@@ -12,8 +12,9 @@ export interface Claim {
   readonly node: string;
   readonly worker: string;
   /**
-   * The number of the *fence*, the ephemeral key that backs `run.condition`. Undefined for a claim that was made in the
-   * registry, whose own key has that function.
+   * The number of the *fence*, an ephemeral registry key that exists while the claim lasts, so that the handler can
+   * make its writes conditional on it (`run.condition`). Undefined for a claim that was made in the registry, whose own
+   * key has that function.
    */
   readonly fence?: number | undefined;
 }
@@ -45,7 +46,10 @@ export interface RunHead {
   body: string | number;
 }
 
-/** The layout of a cell, as indexes into its typed arrays: four floats, eight integers, and then the key. */
+/**
+ * The layout of a cell, which is the memory of one head, as indexes into its typed arrays: four floats, eight integers,
+ * and then the key. The integer indexes start at 8, because the floats take the first 32 bytes.
+ */
 const floats = { version: 0, order: 1, atMs: 2, body: 3 } as const;
 const ints = { priority: 8, attempt: 9, losses: 10, size: 11, state: 12, keyBytes: 13, hash: 14, next: 15 } as const;
 /** Byte offset of the key in a cell. */
@@ -122,6 +126,7 @@ export class HeadTable {
     const { version, order, atMs = NaN, body } = head;
     const page = this.#page(cell);
     const at = cell & wordMask;
+    // These two writes rely on the order of the fields in `floats` and `ints`. `NaN` stands for a missing `atMs`.
     page.floats.set([version, order, atMs, typeof body === 'string' ? 0 : body], at);
     page.ints.set(
       [head.priority, head.attempt, head.losses, head.size, states.indexOf(head.state)],

@@ -18,7 +18,7 @@ export class IsolationTracker {
     const known = this.#sinceMs;
     this.#sinceMs = new Map();
     for (const { version, losses, claim } of queue.claimed.values()) {
-      // `losses` includes the running attempt.
+      // Skip runs that have lost no worker. `losses` includes the running attempt.
       if (losses <= 1 || claim === undefined) continue;
       const sinceMs = known.get(version) ?? nowMs;
       this.#sinceMs.set(version, sinceMs);

@@ -14,7 +14,8 @@ export interface RunQuery {
 }
 
 /**
- * The key of the newest scheduled run that has ended. It coexists with the open scheduled run, so it needs its own key.
+ * All runs that a schedule starts share the key `scheduledKey`. The newest one that has ended gets this key instead, so
+ * that it can coexist with the next unfinished one.
  */
 export const lastScheduledKey = '%last';
 
@@ -50,6 +51,7 @@ export function isEndedState(state: JobListState | undefined): boolean {
  * newest first.
  */
 export function toCursor({ state, order, atMs = 0, key }: RunHead): string {
+  // The prefix puts open runs before ended ones. Any safe integer has at most 11 digits in base 36.
   const [part, rank] = isEndedState(state) ? ['b', Number.MAX_SAFE_INTEGER - atMs] : ['a', order];
   return `${part}${rank.toString(36).padStart(11, '0')}${key}`;
 }

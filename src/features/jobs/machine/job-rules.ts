@@ -36,8 +36,8 @@ export interface Retention {
 }
 
 /**
- * Number of groups in which claims are counted for each period of a rate limit. More groups would waste less of the
- * rate, but need more space.
+ * The rate limit counts recent claims in time buckets, called groups. This is the number of groups in one period of the
+ * limit. More groups would waste less of the rate, but need more space.
  */
 const groupsPerPeriod = 20;
 

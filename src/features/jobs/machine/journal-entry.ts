@@ -18,7 +18,10 @@ export interface QueueState {
   schedule?: ScheduleRecord | undefined;
   /** The recently started attempts, for the rate limit. */
   claims: RecentClaims;
-  /** The revision of the marker `moved` for which the runs were imported from the registry. */
+  /**
+   * The revision of the registry key `moved`, which is set when the job moves to a stream. It shows that the ended runs
+   * have been imported from the registry.
+   */
   imported?: number;
   /** True if the registry may still have ended runs that were imported. */
   hasLeftovers?: boolean;

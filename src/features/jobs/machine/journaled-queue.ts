@@ -23,6 +23,7 @@ import {
   type ScheduleRecord,
 } from './run-records.js';
 
+/** Whether a run is `unknown` (does not exist), `unclaimed`, `claimed` by a worker, or `ended`. */
 type ClaimState = RunChange['expected'];
 
 /**
@@ -120,8 +121,9 @@ export class JournaledQueue {
   }
 
   /**
-   * Gives a worker as many of its assigned runs as its limits allow. Each claim uses one of the worker's `fences`, the
-   * ephemeral registry keys that it has created in advance to back `run.condition`.
+   * Gives a worker as many of its assigned runs as its limits allow. Each claim uses one of the worker's `fences`.
+   * These are ephemeral registry keys that it has created in advance, on which a handler can make its writes
+   * conditional.
    */
   claim(
     assigned: readonly RunHead[],
@@ -146,6 +148,7 @@ export class JournaledQueue {
     }
   }
 
+  /** Stores the progress of the schedule, and starts its next run if one is due. All scheduled runs share one key. */
   schedule(schedule: ScheduleRecord, run: RunRecord | undefined): void {
     this.update({ schedule });
     if (run !== undefined) this.#apply([scheduledKey, 'unknown', 0, 'unclaimed', recordToText(run)]);
@@ -153,6 +156,7 @@ export class JournaledQueue {
 
   update(state: Partial<QueueState>): void {
     Object.assign(this.state, state);
+    // Any size above 0 makes sure that an entry is written, even without rows.
     this.#size += 1;
   }
 
@@ -174,6 +178,7 @@ export class JournaledQueue {
   }
 
   #check([key, expected, version]: SentChange, openMax: number): ChangeResult {
+    // An ended scheduled run is stored under another key, which `toQueueKey` returns.
     const head = this.queue.get(key) ?? this.queue.get(toQueueKey(key, true));
     if (toClaimState(head) !== expected || (head?.version ?? 0) !== version) return false;
     const opens = expected === 'unknown' || expected === 'ended';
@@ -184,8 +189,10 @@ export class JournaledQueue {
     const record = next === 'ended' ? findEnded(body) : findRun(body);
     if (record === undefined) throw new ClusterError('incompatible', 'a run has an unknown format: upgrade this node');
     const before = this.queue.get(toQueueKey(key, expected === 'ended'));
+    // Only a progress update leaves a run claimed. It keeps the version, which is the claim's fencing token.
     const { version, claim } =
       next === 'claimed' && before ? before : { version: this.#nextVersion(), claim: undefined };
+    // A new or retried run goes to the end of the queue.
     const order = before === undefined || expected === 'ended' ? version : before.order;
     const head = this.#set(toHead(record, { key, version, order, claim, size: measure(key, body), body }));
     if (before !== undefined && before.key !== head.key) this.#delete(before.key);

@@ -7,7 +7,7 @@ import type { Clock } from '../../../base/clock.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
 
 /**
- * Number of losses after which a run is not suspected yet. One loss is usually caused by the machine, so the runs of a
+ * A run with at most this many losses is not suspected. One loss is usually caused by the machine, so the runs of a
  * dead node first restart concurrently.
  */
 const unsuspectedLossesMax = 1;
@@ -28,8 +28,8 @@ export function isolationMs(losses: number, takeoversMax: number): number {
 }
 
 /**
- * Isolates a run that is suspected of killing its process: while the probation is held, the node starts no other run.
- * All jobs of the node share it, because they would die together.
+ * Isolates a run that is suspected of killing its process: while an isolation lasts, the node starts no other run. All
+ * jobs of the node share one instance, because they would die together.
  */
 export class Probation {
   readonly #clock: Pick<Clock, 'now'>;

@@ -56,8 +56,8 @@ export interface EndedRecord {
   /** The exact result as MessagePack in Base64, if JSON would change it. Not validated when the record is parsed. */
   readonly packed?: unknown;
   /**
-   * The open record, from which `retry` starts again. Only failed runs have it, unless an earlier release has ended
-   * them.
+   * The run's last record before it ended, from which `retry` starts again. Only failed runs have it, and not those
+   * that an earlier release has ended.
    */
   readonly run?: RunRecord | undefined;
 }

@@ -55,6 +55,10 @@ export class SortedList<Item> {
     return items;
   }
 
+  /**
+   * Finds the first item for which `isBefore` is false: the index of its chunk, the chunk, and its position in the
+   * chunk.
+   */
   #find(isBefore: (item: Item) => boolean): { index: number; chunk: Item[]; at: number } {
     const chunks = this.#chunks;
     const first = chunks[0] ?? [];

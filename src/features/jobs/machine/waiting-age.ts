@@ -1,20 +1,23 @@
 import type { JobQueue } from './job-queue.js';
 
-/** Minimum time between two marks. */
+/** Minimum time between two samples. */
 const markMs = 1000;
-/** Number of marks above which every second one is dropped. */
+/** Number of samples above which every second one is dropped. */
 const marksMax = 1000;
 
 /**
  * Estimates how long the oldest waiting run of a job has waited, for the lag that `scalebus status` shows. Runs do not
  * store when they began to wait, so the age counts from when this node first saw the run. Each run has an increasing
- * `order`, and a mark samples the highest one at a certain time.
+ * `order`, and this class samples the highest one over time.
  */
 export class WaitingAge {
-  /** Each mark records that the runs up to `order` existed at `atMs`. Oldest first. */
+  /** Each sample records that the runs up to `order` existed at `atMs`. Oldest first. */
   #marks: { readonly order: number; readonly atMs: number }[] = [];
 
-  /** Updates the marks, and returns the age in milliseconds. Must be called about once a second to be accurate. */
+  /**
+   * Updates the samples, and returns the age in milliseconds. `waitingOrders` has the orders of the first and the last
+   * waiting run, and is undefined if none waits. Must be called about once a second to be accurate.
+   */
   measure({ waitingOrders }: Pick<JobQueue, 'waitingOrders'>, nowMs: number): number {
     const [first, last] = waitingOrders ?? [Infinity, -Infinity];
     while ((this.#marks[0]?.order ?? Infinity) < first) this.#marks.shift();

@@ -36,6 +36,7 @@ export class EndedCleaner {
   readonly #serialize = createSerializer();
   /** Characters of ended runs that this node has stored since `noteEnded` last started a cleaning. */
   #written = 0;
+  /** Selects the next shard for `noteEnded`. It starts from the clock, so that nodes begin with different shards. */
   #round: number;
 
   constructor(name: string, registryRuns: RegistryRuns, deps: JobsDeps) {
@@ -51,6 +52,7 @@ export class EndedCleaner {
     this.#written += size;
     if (this.#written < sizePerCleaning) return;
     this.#written = 0;
+    // A `keepMs` of `Infinity` applies only the count and size limits.
     this.clean((this.#round += 1), Infinity, true);
   }
 
@@ -72,14 +74,18 @@ export class EndedCleaner {
     const { entries } = await registry.list(sizesRoot);
     const others = entries.flatMap((entry) => (entry.path === path ? [] : Number(entry.value) || 0));
     const rest = others.reduce((left, size) => left - size, endedKeysSizeMax);
+    // A job may use what the others leave, but at least an equal part of half the limit.
     const share = Math.max(rest, endedKeysSizeMax / 2 / (others.length + 1));
     const [countMax, sizeMax] = isLimited ? [endedKeysMax / shardCount, share / shardCount] : [Infinity, Infinity];
+    // `cautiousMs` is the current time minus a margin for clock errors.
     const { runs, isEarly } = expireRuns(queue, { sinceMs: cautiousMs(clock) - keepMs, countMax, sizeMax });
     if (isEarly) this.#warnEarly();
     await this.#registryRuns.delete(runs);
+    // Publish the job's total size, extrapolated from this shard.
     const value = String(Math.round((queue.ended.size * shardCount) / sizeStep) * sizeStep);
     if (value === (entries.find((entry) => entry.path === path)?.value ?? '0')) return;
     await registry.commit({
+      // Revision 0 means that the key does not exist: the runs have not moved to a stream.
       conditions: [{ path: this.#registryRuns.paths.moved, revision: 0 }],
       writes: [value === '0' ? { type: 'delete', path } : { type: 'put', path, value }],
     });

@@ -89,6 +89,7 @@ export class JobBoard {
     const [kind, key = '', below] = path.slice(this.#root.length + 1).split('/');
     const single = singleKeys.find((name) => name === kind);
     if (single !== undefined) this[single] = entry;
+    // The blocker is a dummy worker that only workers of earlier releases should see.
     else if ((kind === 'nodes' || kind === 'leases') && key !== blockerName) setOrDelete(this[kind], key, entry);
     else if (kind === 'runs' && (below === undefined || below === 'claim')) {
       setOrDelete(below === undefined ? this.#runs : this.claims, key, entry);
@@ -110,6 +111,7 @@ export class JobBoard {
 export function findOpenHead(entry: RegistryEntry, claim: RegistryEntry | undefined): RunHead | undefined {
   const record = findRun(entry.value);
   if (record === undefined) return undefined;
+  // Runs are ordered by the revision that created them, and then by their position in that commit.
   const order = entry.created * runsPerCommit + (Number(record.index) || 0);
   const claimed = claim && { version: claim.revision, claim: { node: workerToNode(claim.value), worker: claim.value } };
   return toHead(record, { ...toHeadFields(entry), order, ...claimed });

@@ -49,6 +49,8 @@ export interface JobCommit extends RegistryCommit {
 export function findCommit(job: JobContext, board: JobBoard, session: string, isQuiet: boolean): JobCommit | undefined {
   const { paths, workerName, concurrency } = job;
   const own = board.nodes.get(workerName);
+  // A worker registers with its concurrency. Once the runs have moved to a stream, it takes none from the registry, so
+  // that is 0.
   const value = `${streamSupportPrefix}${board.moved === undefined ? concurrency : 0}`;
   if (own?.session !== session || own.value !== value) {
     const path = paths.node(workerName);
@@ -74,6 +76,7 @@ export function findNextMs(job: JobContext, board: JobBoard): number {
 
 function stepSchedule({ settings, clock }: JobContext, { schedule, queue }: JobBoard): ScheduleStep {
   const stored = schedule && findSchedule(schedule.value);
+  // Do nothing if the job has no schedule, or if the stored one has an unknown format.
   if (settings.schedule === undefined || (schedule !== undefined && stored === undefined)) return { nextMs: Infinity };
   return settings.schedule.step(stored, queue, settings.lateMsMax, clock);
 }
@@ -85,7 +88,7 @@ function findScheduleCommit(job: JobContext, board: JobBoard): RegistryCommit | 
   return { conditions: [unchanged(job.paths.schedule, board.schedule)], writes };
 }
 
-/** Sets a `full` marker when the used `share` of its limit exceeds 1, and clears it below 0.9. */
+/** Sets a `full` marker when the used fraction of its limit exceeds 1, and clears it below 0.9. */
 function findFullMarkerCommit(
   path: string,
   marker: RegistryEntry | undefined,
@@ -125,12 +128,13 @@ function findClaimCommit(
   if (probation.job !== undefined) return undefined;
   const recent = readRecentClaims(board.rate?.value);
   const { count } = findAllowance(recent, settings, clock.wallMs());
-  // Earlier releases ignore priorities, so each side may assign a run to the other. If the board has stalled, this
-  // worker ignores the others.
+  // Workers of earlier releases ignore priorities, so an old and a new worker may each assign a run to the other, and
+  // neither claims it. If the board has stalled, this worker therefore ignores the others.
   const workers = isQuiet && board.hasLegacyWorker ? new Map([[worker, own]]) : board.nodes;
   const concurrencies = Array.from(workers, ([name, { value }]) => [name, Number(value) || 0] as const).filter(
     ([name]) => name === worker || trying?.has(name) !== true,
   );
+  // The key for rendezvous hashing, which must be the same as in earlier releases. It uses the id of the run.
   const toHashKey = (key: string): string => {
     const scheduled = key === scheduledKey ? board.queue.get(key) : undefined;
     return paths.live + (scheduled === undefined ? keyToName(key) : headToRun(scheduled).id);

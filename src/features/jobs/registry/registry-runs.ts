@@ -29,8 +29,8 @@ const deletionsMax = 50;
  */
 const triesMax = 10;
 /**
- * A node measures a job without workers after adding this many characters, and measures a full job again after this
- * time.
+ * `#isFullWithoutWorkers` measures the size of a job after this node has added `sizePerMeasure` characters. If the job
+ * is full, it measures again after `measureAgainMs`.
  */
 const [sizePerMeasure, measureAgainMs] = [2_000_000, 2000];
 
@@ -70,6 +70,8 @@ export class RegistryRuns {
       const isFull = await this.#isFullWithoutWorkers(nowMs);
       for (let tries = 1; batch.length > 0; tries += 1) {
         if (!isFull && (await this.#commit(batch))) break;
+        // The commit has failed or was skipped. Drop the runs that already exist, and try the others again. If none
+        // exists, the job may be full.
         const found = await Promise.all(batch.map(({ key }) => this.read(key)));
         if (await this.isMoved()) return false;
         const rest = batch.filter((_run, index) => found[index] === undefined);
@@ -86,6 +88,7 @@ export class RegistryRuns {
 
   async change(change: RunChange): Promise<boolean> {
     if (await this.#commit([change])) return true;
+    // Only a retry of an ended run needs capacity. If nothing else explains its failure, the job was full.
     if (change.expected !== 'ended') return false;
     const isUnchanged = (await this.read(change.key))?.version === change.version;
     if (isUnchanged && !(await this.isMoved())) await this.#checkCapacity([change], true);
@@ -93,6 +96,7 @@ export class RegistryRuns {
   }
 
   async read(key: string): Promise<RunHead | undefined> {
+    // Scheduled runs share one key. `lastScheduledKey` is the queue's alias for the one that has ended.
     if (key === lastScheduledKey) return this.#readEnded(scheduledKey);
     // Read the open key twice, so that a run is found even if it ends or is retried between two reads.
     return (await this.#readOpen(key)) ?? (await this.#readEnded(key)) ?? this.#readOpen(key);
@@ -240,6 +244,7 @@ function* toBatches(runs: readonly RunChange[]): Generator<readonly RunChange[],
       yield batch;
       [batch, size] = [[], length];
     }
+    // `index` preserves the order of the runs within a commit. A missing one means 0.
     batch.push(batch.length === 0 ? run : { ...run, record: { ...run.record, index: batch.length } });
   }
   yield batch;

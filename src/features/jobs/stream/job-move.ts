@@ -47,6 +47,7 @@ export async function hasForeignWorker(job: string, registry: Registry, members:
 export async function markMoved(job: string, registry: Registry, members: readonly string[]): Promise<boolean> {
   const paths = new JobPaths(job);
   const blocker = { type: 'put', path: paths.node(blockerName), value: '1000000000' } as const;
+  // Revision 0 means that the key does not exist.
   const unmoved = { path: paths.moved, revision: 0 };
   try {
     // A worker that registers after this commit sees the blocker, and the check below sees all earlier ones.
@@ -58,6 +59,8 @@ export async function markMoved(job: string, registry: Registry, members: readon
     if (await hasForeignWorker(job, registry, members)) return false;
     const { value = '', revision = 0 } = (await registry.get(paths.schedule)) ?? {};
     const unneeded = [paths.full, paths.fullOfDelayed, nameToPath(sizesRoot, job)];
+    // The blocker is written again without a session, which makes it permanent. The marker takes over the stored
+    // schedule as its value.
     const writes: RegistryWrite[] = [
       blocker,
       { type: 'put', path: paths.moved, value },
@@ -71,6 +74,7 @@ export async function markMoved(job: string, registry: Registry, members: readon
     ];
     return (await registry.commit({ conditions, writes })).committed;
   } finally {
+    // Remove the blocker unless the move has happened.
     await registry.commit({ conditions: [unmoved], writes: [{ type: 'delete', path: blocker.path }] });
   }
 }
@@ -90,6 +94,8 @@ export async function importEnded(
   marker: RegistryEntry,
   { claims, nowMs }: { readonly claims: RecentClaims; readonly nowMs: number },
 ): Promise<void> {
+  // The in-memory queue of the stream. `hasLeftovers` records that the copied runs still have to be deleted from the
+  // registry.
   const { machine } = journal;
   let hasLeftovers = false;
   for (let shard = 0; shard < shardCount; shard += 1) {
@@ -98,8 +104,9 @@ export async function importEnded(
     hasLeftovers ||= runs.length > 0;
     await journal.stored();
   }
-  // New tokens must exceed all earlier ones. Registry tokens are revisions below that of the marker, and a lost stream
-  // has issued fewer than one per microsecond.
+  // New fencing tokens, which are the versions of runs, must exceed all earlier ones. Tokens from the registry are
+  // revisions below that of the marker. A lost stream has issued fewer than one per microsecond, so the time in
+  // microseconds is safe.
   const version = Math.max(
     machine.state.version,
     marker.value === renewedMarker ? Math.floor(nowMs) * 1000 : marker.revision,

@@ -33,7 +33,10 @@ export function jobToStream(job: string): string {
   return `scalebus-job.${plain}.${[job, `${job}/${job}`].map((text) => hashText(text).toString(36)).join('-')}`;
 }
 
-/** Sends this node's calls to the nodes that host the streams of jobs. */
+/**
+ * Sends this node's calls to the nodes that host the streams of jobs. A job's runs are stored in the registry at first,
+ * and move to a stream once all members support that.
+ */
 export class QueueCalls {
   readonly #host: FeatureHost;
   readonly #client: Client;
@@ -53,6 +56,7 @@ export class QueueCalls {
   /** Creates an id that is unique in the cluster, also across restarts. */
   createId(): string {
     this.#ids += 1;
+    // The epoch is higher after each restart of the node.
     return `${this.#host.name}.${this.#host.epoch.toString(36)}.${this.#ids}`;
   }
 
@@ -68,6 +72,8 @@ export class QueueCalls {
     const others = membership.members().filter(({ name, epoch, status }) => {
       return epoch > 0 && (status === 'alive' || status === 'suspect') && name !== this.#host.name;
     });
+    // `byHello` tests a capability that a member announces in its handshake. Its last argument is what to assume while
+    // that is unknown.
     const legacy = findMissingCapability(others, byHello(links, jobStreamsCapability, 'lacking'));
     const mayStore = byHello(links, dataDirectoryCapability, 'capable');
     if (legacy.some((name) => !mayStore({ name }))) this.#legacySeenAtMs = nowMs;
@@ -95,6 +101,7 @@ export class QueueCalls {
     if (place?.present !== true) {
       throw new ClusterError('unavailable', `stream ${stream} has the runs of this job, and no member serves it now`);
     }
+    // `home` is the leader of the stream. `retriedByCaller` names the errors that the caller will retry itself.
     const options = { node: place.home, timeoutMs: callTimeoutMs, [retriedByCaller]: isTransient };
     return runOutside(() => call(this.#client, options));
   }

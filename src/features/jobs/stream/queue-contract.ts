@@ -29,12 +29,15 @@ export interface Poll extends JobRef, ClaimLimits {
   readonly node: string;
   readonly concurrency: number;
   /**
-   * The numbers of the worker's unused fences, which are ephemeral registry keys that back `run.condition`. Each claim
-   * takes one.
+   * The numbers of the worker's unused fences. A fence is an ephemeral registry key that exists while a claim lasts, so
+   * that a handler can make its writes conditional on it (`run.condition`). Each claim takes one.
    */
   readonly fences: readonly number[];
   /** The tokens of the claims that the worker knows. */
   readonly tokens: readonly number[];
+  /**
+   * The job's options for the retention of ended runs and for its schedule, which the leader learns only from polls.
+   */
   readonly keepMs: number;
   readonly lateMsMax: number;
   readonly schedule: JobSchedule['source'] | undefined;

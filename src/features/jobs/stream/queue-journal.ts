@@ -7,11 +7,13 @@ import { entryToText, findEntry, type JournalEntry, readBodies } from '../machin
 import { JournaledQueue } from '../machine/journaled-queue.js';
 
 const topic = '/scalebus/job';
+/** The metadata of the stream's records, which journal entries do not use. */
 const head = { source: '', headers: {}, id: undefined, key: undefined, edge: undefined, missed: undefined };
 /** The stream consumer whose position controls retention: the stream deletes the entries before it. */
 const consumer = '$job';
 /** Maximum entries in one write. The log rejects records while too many bytes wait for the disk. */
 const entriesPerWrite = 32;
+/** Bytes per read: when loading one body, and when replaying or compacting. */
 const [readBytes, scanBytes] = [64 * 1024, 2 * 1024 * 1024];
 /** Characters of cached entries above which the whole cache is cleared. */
 const cacheSizeMax = 2_000_000;
@@ -28,6 +30,7 @@ const slackBytes = 8 * 1024 * 1024;
  */
 export class QueueJournal {
   readonly machine: JournaledQueue = new JournaledQueue();
+  /** The stream as this node hosts it. Its `leader` appends to the log. */
   readonly #hosted: HostedStream;
   readonly #streams: NodeStreams;
   /** Recently used entries by sequence: the raw entry until it is first needed, and then its bodies by key. */
@@ -67,6 +70,7 @@ export class QueueJournal {
     this.#first = log.first;
     const replay = (sequence: number, text: string): void => {
       const entry = findEntry(text, sequence);
+      // The entry was written for another sequence, so it comes from a diverged log.
       if (entry === undefined) {
         logger.warn('a job ignores changes that were merged into its stream', { stream, sequence });
       } else this.machine.replay(entry);

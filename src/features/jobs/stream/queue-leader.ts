@@ -50,7 +50,10 @@ const reviewMs = 30_000;
 
 /** The functions that `QueueLeaders` provides to each of its leaders. */
 export interface LeaderHost {
-  /** How many more runs fit into this node's heap: `open` if ended runs make room, and `all` if they do not. */
+  /**
+   * How many more runs fit into this node's memory. `open` counts only open runs as used, since ended ones can be
+   * deleted to make room. `all` counts both.
+   */
   readonly measureRoom: () => { readonly open: number; readonly all: number };
   /** Adds replicas to the stream if the cluster now has room for more. */
   readonly reviewReplicas: () => Promise<void>;
@@ -78,9 +81,13 @@ export class QueueLeader {
   readonly #deps: JobsDeps;
   readonly #host: LeaderHost;
   readonly #registryRuns: RegistryRuns;
-  /** The job's registry keys: leases, claims from before the move, and runs that earlier releases add. */
+  /**
+   * A mirror of the job's registry keys: leases, claims from before the runs moved to the stream, and runs that earlier
+   * releases add. The key `moved` marks that move.
+   */
   readonly #board: JobBoard;
   readonly #polls: WorkerPolls;
+  /** The timer for the next `#step`. */
   readonly #alarm: Alarm;
   readonly #warnEarly: () => void;
   /** The pending `wait` calls, by run key. */
@@ -112,6 +119,7 @@ export class QueueLeader {
     await within(this.#deps.clock, snapshotMs, this.#startWatch(), 'the registry does not answer');
     const { moved, rate, queue } = board;
     if (moved === undefined) throw new ClusterError('unavailable', `the registry has the runs of ${this.#job}`);
+    // `imported` is the revision of the marker whose ended runs the stream already has.
     if (journal.machine.state.imported !== moved.revision) {
       await importEnded(journal, this.#registryRuns, moved, {
         claims: readRecentClaims(rate?.value),
@@ -132,6 +140,7 @@ export class QueueLeader {
   }
 
   async change({ id, changes }: ChangeBatch): Promise<readonly ChangeResult[]> {
+    // `machine` is the in-memory queue.
     const { machine } = this.journal;
     const openMax = Math.min(openRunsMax, machine.queue.open.count + this.#host.measureRoom().open);
     const results = machine.change(id, changes, machine.queue.open.size > openBytesMax ? 0 : openMax);
@@ -222,8 +231,8 @@ export class QueueLeader {
   }
 
   /**
-   * Puts back the runs whose worker's lease is gone. A claim without a fence was made before the move to the stream,
-   * and lasts as long as its own registry key.
+   * Puts back the runs whose worker's lease is gone. A claim without a `fence` (the registry key that guards a
+   * handler's writes) was made before the move to the stream, and lasts as long as its own registry key.
    */
   #releaseLost(): void {
     const { machine } = this.journal;
@@ -234,6 +243,7 @@ export class QueueLeader {
     this.#step();
   }
 
+  /** Releases due runs, assigns runs to polls, deletes old runs, and sets the timer for the next step. */
   #step(): void {
     const { journal } = this;
     if (!journal.isOpen) return this.close();
@@ -260,7 +270,8 @@ export class QueueLeader {
   #expire(): boolean {
     const { machine } = this.journal;
     const fitting = Math.max(endedRunsMin, machine.queue.ended.count + this.#host.measureRoom().all);
-    // Round to whole seconds, so that runs expire together and share a write.
+    // Round to whole seconds, so that runs expire together and share a write. `cautiousMs` is the current time minus a
+    // margin for clock errors.
     const sinceMs = Math.floor(cautiousMs(this.#deps.clock) / 1000) * 1000 - this.#polls.keepMs;
     const retention = { sinceMs, countMax: Math.min(endedRunsMax, fitting), sizeMax: endedBytesMax };
     const { runs, isEarly } = machine.expire(retention, runsPerStep);
@@ -276,6 +287,7 @@ export class QueueLeader {
     // Read the registry again, because the watch may still show runs that were already imported and have ended since.
     if (this.#board.queue.open.count > 0) await importOpen(journal, registryRuns, await registryRuns.readBoard());
     const { hasLeftovers, schedule } = journal.machine.state;
+    // Leftovers are ended runs that were imported, but are still in the registry.
     if (hasLeftovers === true) await deleteLeftovers(journal, registryRuns);
     if (this.#board.schedule === undefined) {
       // An operator has deleted the schedule key, as `checkSchedule` advises, so the schedule is reset to now.

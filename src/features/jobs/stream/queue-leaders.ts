@@ -144,6 +144,7 @@ export class QueueLeaders {
     }
   }
 
+  /** Returns how many more runs fit into memory: `open` if ended runs are deleted to make room, and `all` if not. */
   #measureRoom(): ReturnType<LeaderHost['measureRoom']> {
     let [open, ended] = [0, 0];
     for (const { leader } of this.#leaders.values()) {
@@ -175,6 +176,8 @@ export class QueueLeaders {
     const { directory, streams } = await this.#host.use(streamsFeature);
     const areInSync = (): boolean => {
       const place = directory.find(jobToStream(job));
+      // `present` means that the leader is available. The placement's `copies` lists its in-sync followers, and that of
+      // the definition is the desired number of replicas.
       return place?.present === true && (place.copies?.length ?? 0) + 1 >= (place.definition.copies ?? 1);
     };
     return waitUntil(this.#deps.clock, followersTimeoutMs, areInSync, (check) => streams.listen(check));
@@ -188,14 +191,16 @@ export class QueueLeaders {
       await streams.open(stream);
     } catch (error) {
       if (readField(error, 'code') !== 'not-found' || !calls.isRunning) throw error;
+      // The job had a stream that no longer exists. Mark that, so that the new leader issues fencing tokens above those
+      // of the lost stream.
       if (isMoved) await keys.put(new JobPaths(job).moved, renewedMarker);
       await streams.join(stream, toSettings(replicas));
       if (isMoved) {
         logger.warn('the stream of a job was removed or lost, so the job continues without its runs', { job, stream });
       }
     }
-    // In a cluster that has shrunk to one voter, the registry keeps working, but a strict stream would wait for a
-    // follower.
+    // A strict stream needs a majority of its replicas. In a cluster that has shrunk to one voter, the registry keeps
+    // working, but such a stream would wait for a follower, so it is made non-strict.
     if (replicas === 1 && calls.listServers().length === 1 && streams.definitionOf(stream)?.strict === true) {
       await streams.update(stream, toSettings(replicas));
     }
@@ -207,8 +212,8 @@ export class QueueLeaders {
    */
   async #findReplicaCount(): Promise<1 | 2 | 3 | undefined> {
     const { admin, voters } = await this.#host.use(registry);
-    // The data directory of a pod may vanish with it. With an external registry, only the option `copies` shows that
-    // directories are durable.
+    // `admin` exists only for the embedded registry. With an external one, data directories may vanish with their pods,
+    // and only the option `copies` shows that they are durable.
     if (admin === undefined && replicationFactorOf(this.#host) === undefined) return undefined;
     const desired = admin === undefined ? 3 : Math.min(3, voters().length);
     const { calls } = this.#deps;

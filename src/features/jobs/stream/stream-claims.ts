@@ -173,10 +173,11 @@ export class StreamClaims {
     const fence = head.claim?.fence ?? 0;
     const path = paths.fence(this.#worker, fence);
     const revision = this.#fences.get(fence) ?? 0;
-    // An abandoned poll may have reached the leader late, with fences that are in use by now.
+    // The fence may already be in use: an abandoned poll may have reached the leader late, and offered fences that
+    // other claims have taken since.
     const hasFence = this.#fences.delete(fence);
-    // `isOver`: the attempt has ended. `isSeen`: its condition was read before that, so the handler may still use the
-    // fence, which must then be deleted and not reused.
+    // If the handler reads the condition before the attempt ends, it may still use the fence later, which must then be
+    // deleted and not reused.
     let [isSeen, isOver] = [false, false];
     const condition: Grant['condition'] = () => {
       // A first read after the end does not count, because the fence may belong to another claim by then.

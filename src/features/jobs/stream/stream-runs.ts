@@ -97,6 +97,7 @@ export class StreamRuns {
   }
 
   async wait(key: string, signal: AbortSignal): Promise<RunHead> {
+    // Keep retrying until the signal aborts.
     const untilMs = (): number => (signal.aborted ? 0 : Infinity);
     for (;;) {
       signal.throwIfAborted();

@@ -81,6 +81,7 @@ export class WorkerPolls {
     const allow = ({ poll }: Worker) => findAllowance(machine.state.claims, poll, nowMs);
     const eligible = workers.filter((worker) => allow(worker).count > 0);
     const takeoversMax = Math.max(0, ...workers.map(({ poll }) => poll.takeoversMax));
+    // The workers that are trying a run alone, because it may have crashed earlier workers.
     const trying = this.#isolations.findWorkers(machine.queue, takeoversMax, this.#clock.now());
     const assigned = assignRuns(
       machine.queue,
@@ -96,6 +97,7 @@ export class WorkerPolls {
       if (worker.respond !== undefined) this.#serve(worker, claims.get(name) ?? [], assigned.get(name) ?? []);
       else if (this.#clock.now() - worker.atMs >= pollMs) {
         this.#workers.delete(name);
+        // The runs that were assigned to this worker can now go to others, so step again immediately.
         times.push(nowMs);
       }
     }
@@ -112,8 +114,10 @@ export class WorkerPolls {
 
   #serve(worker: Worker, claims: readonly RunHead[], assigned: readonly RunHead[]): void {
     const ended = new Set(worker.poll.tokens);
-    // Claims that the worker does not know, because a response was lost. Each claim uses one of the fence keys that the
-    // worker offers. The worker still offers these, so the claims are resent before any new one.
+    // A claim's token is its `version`. This leaves in `ended` the tokens that have no claim, and finds the claims that
+    // the worker does not know because a response was lost. Those are resent before any new claim is made: each claim
+    // uses up one of the registry keys (fences) that the poll offers, and the worker still offers those of the lost
+    // claims.
     const undelivered = claims.filter(({ version }) => !ended.delete(version));
     const ageMs = this.#clock.now() - worker.atMs;
     if (undelivered.length + ended.size + assigned.length === 0 && ageMs < pollMs) return;

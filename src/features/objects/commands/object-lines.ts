@@ -6,7 +6,10 @@ import type { ObjectInfo, TypeInfo } from '../object-info.js';
 /** A type with the node that has reported it. */
 export type TypeRow = TypeInfo & { readonly node: string };
 
-/** Formats a type on one node. */
+/**
+ * Formats a type on one node. `moving`, `incomplete` and `partial` count slots: those that are changing their owner,
+ * that lack an in-sync replica, and that may have lost state.
+ */
 export function rowToLine(row: TypeRow): string {
   const { type, node, records, loaded, owned, slots, copies, moving, incomplete, partial } = row;
   const notes = Object.entries({ moving, 'without an in-sync replica': incomplete, partial })

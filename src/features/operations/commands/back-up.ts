@@ -62,6 +62,7 @@ async function findMissingMajority(
   const count = (list: readonly string[]): number => lists.filter((other) => other.join() === list.join()).length;
   const [voters] = lists.toSorted((left, right) => count(right) / right.length - count(left) / left.length);
   if (voters === undefined) {
+    // No member is a voter, although some use the embedded registry.
     return all.some(({ needsVoters }) => needsVoters === true) ? 'all voters' : undefined;
   }
   const missing = voters.length - count(voters);
@@ -86,6 +87,8 @@ function listUnserved(conditions: Conditions): readonly string[] {
  * problem.
  */
 function findRecordedMs(conditions: Conditions): number | undefined {
+  // `storage` is `folder` for a data directory, `other` for storage that cannot be backed up, or `none`. `isWorking`
+  // means that no health warning reports a stopped component.
   const storing = [...conditions.values()].filter(({ storage }) => storage === 'folder');
   if (!storing.every(({ isWorking, unsettled }) => isWorking === true && unsettled.length === 0)) return undefined;
   return Math.floor(Math.min(...storing.map(({ wallMs }) => wallMs))) - inFlightMs;
@@ -95,6 +98,7 @@ function findNodesWithData(work: GuestCommandRuntime, conditions: Conditions): r
   const nodes: string[] = [];
   for (const [node, { storage, slots }] of conditions) {
     if (storage === 'folder') nodes.push(node);
+    // `slots` counts the groups of keyed state that the node owns.
     else if (storage === 'other' || slots > 0) {
       work.terminal.note(`the state of ${node} is not in the backup, because it has no data directory`);
     }

@@ -93,6 +93,8 @@ async function requestDrain(work: GuestCommandRuntime, name: string, waitMs: num
   const clock = new NodeClock();
   const untilMs = clock.now() + waitMs;
   const leftMs = (): number => untilMs - clock.now();
+  // A node of release 0.2.0 misjudges partitioned streams, so this command does the waiting for it, and then skips the
+  // node's own check.
   const waitsHere = waitMs > 0 && (await misjudgesPartitions(work, name, leftMs));
   if (waitsHere) await awaitSafeStop(work, name, leftMs, () => describeWait(work.guest, name));
   const request = { waitMs: waitsHere ? 0 : waitMs };
@@ -119,12 +121,14 @@ async function explainWait(
 
 async function describeWait(guest: GuestNode, name: string): Promise<string> {
   const [members, instances] = await Promise.all([guest.members(), guest.instances(operationsContract.name)]);
+  // `unsettled` describes data that is not safe yet, and `rivals` are other nodes that are being drained.
   const { unsettled, rivals } = await findDrainObstacles(guest, name, members, instances);
   // Sort the reasons, because the nodes respond in any order.
   const reasons = obstaclesToText({ unsettled: unsettled.toSorted(), rivals: rivals.toSorted() });
   return reasons === '' ? '' : `because ${reasons}`;
 }
 
+/** Whether the same process is still a member. A restarted node has a higher epoch. */
 async function isMember(guest: GuestNode, { name, epoch }: MemberView): Promise<boolean> {
   try {
     return (await guest.members()).some((one) => one.name === name && one.epoch === epoch);

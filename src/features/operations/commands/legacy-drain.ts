@@ -17,6 +17,7 @@ export async function misjudgesPartitions(
 ): Promise<boolean> {
   for (;;) {
     try {
+      // `isCorrected` means that the node misreports partitioned streams, and the cluster has some.
       return (await fetchCondition(guest, name, singleAttempt)).isCorrected;
     } catch (error) {
       if (readField(error, 'code') === 'unauthorized') return false;

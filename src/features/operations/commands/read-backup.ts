@@ -34,6 +34,7 @@ export async function readBackup(root: string, signal: AbortSignal): Promise<Bac
   };
   const files = [...sums.keys()].flatMap((name) => {
     const [node = '', ...rest] = name.split('/');
+    // Files at the top level, such as the metadata, belong to no node.
     return rest.length === 0 ? [] : { name, node, path: rest.join('/') };
   });
   if (files.length === 0) throw corruptionError('it has no data directory');
@@ -58,6 +59,7 @@ async function readSums(root: string): Promise<ReadonlyMap<string, string>> {
     );
   }
   const lines = (await readFile(join(root, sumsFile), 'utf8')).split(/\r?\n/).filter((line) => line !== '');
+  // A line has 64 hexadecimal digits, two spaces and the path.
   const sums = new Map(lines.map((line) => [line.slice(66), line.slice(0, 64)]));
   const entries = (await readdir(root, { recursive: true, withFileTypes: true })).filter((entry) => entry.isFile());
   const names = new Set(

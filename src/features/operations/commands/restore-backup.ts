@@ -45,8 +45,8 @@ type DataDirectories = ReadonlyMap<string, DataDirectory>;
  */
 const singleAddress = '127.0.0.1:7900';
 /**
- * The files that the check of a backup opens. It works on a copy of them, because opening a data directory writes to
- * it.
+ * The files that the check of a backup opens: the directory's metadata, the node's state log (`$state`) and the
+ * registry logs. It works on a copy of them, because opening a data directory writes to it.
  */
 const checkedFiles = /^(?:scalebus\.json$|logs\/(?:%24state|registry-\d+)\/)/;
 
@@ -63,6 +63,7 @@ export async function restoreBackup(work: CommandRuntime, request: RestoreReques
   }
   const backup = await readBackup(request.backup, work.terminal.signal);
   if (folder === undefined) return checkBackup(work, backup);
+  // `lacks` describes the data that is missing because nodes were down during the backup.
   if (backup.lacks.length > 0) work.terminal.note(describeMissingData(backup));
   return single ? restoreSingle(work, backup, folder) : restoreCluster(work, backup, folder, toVoters(voter, backup));
 }
@@ -101,8 +102,9 @@ async function restoreCluster(
 }
 
 /**
- * Restores a backup as an isolated cluster on this machine. Strict data needs two replicas, and no single directory of
- * a larger cluster has all data. So each directory gets its own process, and none is converted.
+ * Restores a backup as an isolated cluster on this machine. The directories cannot be merged into one node: no single
+ * directory of a larger cluster has all data, and strict data (which prefers consistency to availability) needs two
+ * replicas. So each directory gets its own process.
  */
 async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup, directory: string): Promise<void> {
   const { nodes } = backup;

@@ -47,8 +47,8 @@ export interface DeviceRow {
   /** True if the device has come online since the last check began. */
   hasReturned: boolean;
   /**
-   * True if the device has reconnected, or the leader has changed, since the device last received or requested its
-   * order, or requested a chunk.
+   * True if the download may have been interrupted: the device has reconnected, or the leader has changed, since the
+   * device last received or requested its order, or requested a chunk.
    */
   isInterrupted: boolean;
   /** True while the device waits for the order as the reply to its own request, so no command is sent. */
@@ -192,6 +192,7 @@ export class DeviceRows {
     this.#count(row, -1);
     Object.assign(row, changes);
     this.#count(row, 1);
+    // Only these two changes cause a write to the registry.
     if (row.state !== state || (row.has === 'yes' && has !== 'yes')) this.#markChanged(row);
     setMembership(this.open, row, isOpen(row));
     setMembership(this.scheduled, row, !isOpen(row) && row.dueMs > 0);

@@ -23,10 +23,12 @@ export interface RolloutSettings {
   readonly title: string;
   readonly version: string;
   readonly protocol: FirmwareProtocol;
+  /** The property in which a device reports its version. */
   readonly property: string;
   /** Cumulative wave sizes. The last wave covers all devices. */
   readonly waves: readonly Wave[];
   readonly wavePauseMs: number;
+  /** Maximum number of open orders. */
   readonly atOnce: number;
   readonly failedPercentMax: number;
   readonly timeoutMs: number;

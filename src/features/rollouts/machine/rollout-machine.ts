@@ -155,6 +155,7 @@ export class RolloutMachine {
     this.#evaluateWave();
     for (const row of rows.open) if (this.#isDue(row, nowMs)) check(row);
     if (this.blockedReason === undefined) {
+      // Checks in flight that may lead to an order already use capacity.
       let capacity = this.#countCapacity() - rows.candidates;
       for (const row of rows.ready) {
         if ((capacity -= 1) < 0 || rows.checksInFlight >= concurrentChecksMax) break;
@@ -215,6 +216,10 @@ export class RolloutMachine {
     if (isUnfinished(row)) this.#end(row, 'done');
   }
 
+  /**
+   * Applies reported progress, unless it names another order or version. A device never goes back from `installing` to
+   * `downloading`.
+   */
   onProgress(row: DeviceRow, { state, percent, error, orderId, version }: Progress): void {
     const isOurs = (orderId ?? this.orderIdOf(row)) === this.orderIdOf(row);
     if (!isOpen(row) || !isOurs || (version ?? this.#head.settings.version) !== this.#head.settings.version) return;
@@ -236,6 +241,10 @@ export class RolloutMachine {
     row.isAsking = false;
   }
 
+  /**
+   * Completes a send. `taken` means that the device accepted the order, `unknown` that it may have arrived, and
+   * `unsent` that it certainly has not.
+   */
   onSent(row: DeviceRow, outcome: SendOutcome): void {
     const nowMs = this.#environment.nowMs();
     this.rows.change(row, { work: undefined, quietSinceMs: nowMs, isAsking: false });
@@ -267,6 +276,7 @@ export class RolloutMachine {
         this.#restartTimeout(row, nowMs);
       }
     }
+    // While I/O is in flight, the device waits for the reply to its request, so it must not be sent a command as well.
     row.isAsking = row.work !== undefined;
     if (row.state !== 'waiting' || row.work !== undefined || this.blockedReason !== undefined) return false;
     if (this.#countCapacity() <= this.rows.candidates) return false;
@@ -317,6 +327,7 @@ export class RolloutMachine {
    */
   control(action: 'pause' | 'resume' | 'cancel'): void {
     const { state, round } = this.#head;
+    // A cancelled rollout allows only `cancel`, and one that is done only `resume`.
     if (state === 'cancelled' ? action !== 'cancel' : state === 'done' && action !== 'resume') this.#refuse();
     if (action === 'cancel') this.#set({ state: 'cancelled', haltReason: undefined });
     else if (action === 'pause') this.#set({ state: state === 'halted' ? state : 'paused' });
@@ -421,6 +432,7 @@ export class RolloutMachine {
     }
     if (!isOpen(row)) return;
     if (this.#hasGivenUp(row, snapshot, nowMs)) return this.#end(row, 'failed', noReason);
+    // A device that has reconnected during the check gets another one first, because it may report the new version.
     if (nowMs >= row.deadlineMs && !row.hasReturned) {
       const reason = row.has === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
       return this.#end(row, 'failed', reason);
@@ -434,6 +446,10 @@ export class RolloutMachine {
     return last.atMs >= orderedMs && nowMs >= last.atMs + ownRetryMs;
   }
 
+  /**
+   * Resends the order to a device that has been online but silent. Silence proves nothing if a node did not respond to
+   * the check (`isPartial`).
+   */
   #resendOrWait(row: DeviceRow, snapshot: DeviceSnapshot, nowMs: number): void {
     if (!snapshot.isOnline) row.quietSinceMs = nowMs;
     const isQuiet = snapshot.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
@@ -461,6 +477,7 @@ export class RolloutMachine {
     if (row.hasReturned) return;
     const pauseMs = retryDelayMs(checkBackoff, row.pauses);
     const isSure = row.has === 'yes' && !this.#mayHaveDropped(row);
+    // The next check is at the earliest future time of these: the backoff, the deadline, and the time for a resend.
     const timesMs = [nowMs + pauseMs, row.deadlineMs, isSure ? 0 : row.quietSinceMs + quietMs];
     this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
   }

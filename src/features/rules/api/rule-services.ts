@@ -23,8 +23,8 @@ export interface RuleServices {
   /** Resolves with the sequence number when the stream has stored the event. */
   append(stream: string, event: RuleOutput): Promise<number>;
   /**
-   * Resolves when the event is in the queue of the bridge. With `isKept`, that holds for any `ack` setting of the
-   * bridge, and retries are deduplicated.
+   * Resolves when the event is in the queue of the bridge. `isKept` enforces that whatever the bridge's `ack` setting
+   * is, and makes the bridge deduplicate retries.
    */
   forward(bridge: string, event: RuleOutput & { readonly isKept?: true }): Promise<void>;
   map(name: string): RuleMap;

@@ -17,7 +17,10 @@ export const attributeTypes: Readonly<Record<string, string>> = {
   latest: 'dyn',
 };
 
-/** Matches the beginning of a device's topic: the tenant, the prefix of an edge, the product and the id. */
+/**
+ * Matches the beginning of a device's topic: the tenant, the prefix of an edge (a remote node that sends to this
+ * cluster, its hub), the product and the id.
+ */
 const deviceStart = /^(?:\/\$tenant\/([^/]+))?((?:\/[^/]+)*?)\/device\/([^/]+)\/([^/]+)/;
 
 const stateTopic = /^\/device-state\/([^/]+)\/([^/]+)$/;

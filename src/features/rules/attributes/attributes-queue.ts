@@ -37,6 +37,7 @@ export interface QueueItem {
 interface QueuedItem {
   readonly item: QueueItem;
   readonly untilMs: number;
+  /** Settles when an awaited item has run or is dropped. Undefined for other items. */
   readonly end: Pending | undefined;
 }
 
@@ -51,8 +52,8 @@ const awaitedMsMax = 20_000;
 const plainMsMax = 600_000;
 const loadBackoff: Backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 /**
- * Maximum number of items per event loop turn. Many devices can become ready together, and small events use none of the
- * node's step budget.
+ * Maximum number of items per event loop turn. The node's budget of evaluation steps does not limit them, because small
+ * events use none of it, and many devices can become ready together.
  */
 const turnItemsMax = 200;
 /** How often ready items are retried while the rule is full. */
@@ -79,6 +80,7 @@ const deviceBytes = 2000;
  */
 export class AttributesQueue {
   readonly #deps: AttributesQueueDeps;
+  /** Shares each event loop turn among all rules of the node, by a budget of evaluation steps. */
   readonly #turn: NodeTurn;
   readonly #queues = new Map<string, DeviceQueue>();
   /** The queues whose first item can run. */
@@ -115,6 +117,7 @@ export class AttributesQueue {
       return end?.promise;
     }
     const known = this.#queues.get(device);
+    // The limit on bytes bounds the queue, so its own limit is never reached.
     const queue = known ?? { device, items: new BoundedQueue<QueuedItem>(2 ** 30) };
     queue.items.push(waiting);
     if (known !== undefined) return end?.promise;

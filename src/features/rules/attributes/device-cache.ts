@@ -42,6 +42,7 @@ export interface AttributesLease {
 }
 
 interface Entry {
+  /** The labels, settings, desired values (`wanted`) and latest values (`values`) of the device. */
   known: KnownDevice;
   bytes: number;
   /**
@@ -168,6 +169,7 @@ export class DeviceCache {
         if (entry === undefined) throw error;
         return entry.known;
       });
+      // A joined read may have skipped the latest values, in which case the loop reads again.
       if (!needsValues || known.values !== undefined) return known;
     }
   }
@@ -199,6 +201,7 @@ export class DeviceCache {
     // A known device that is now `unknown` may have been removed, together with its values.
     if (readField(event, 'state') === 'unknown' && place !== entry.place) return this.#delete(name);
     const hasDesiredChanged = readField(readField(event, 'wanted'), 'version') !== entry.wantedVersion;
+    // A version that does not increase means that events arrived out of order, so the entry is not trusted either.
     entry.isOutdated ||= place === entry.place || hasDesiredChanged || !(version > entry.version);
     [entry.place, entry.version] = [place, version];
   }
@@ -206,6 +209,7 @@ export class DeviceCache {
   /** Merges a report into the latest values. A second call with the same report has no effect. */
   onReport(name: string, report: unknown, order?: ReportOrder): void {
     const [entry, reading] = [this.#entries.get(name), this.#pendingReads.get(name)];
+    // Nothing needs the report unless the device's values are cached or being read.
     if ((entry?.known.values ?? reading) === undefined) return;
     const timeMs = findReportMs(report, this.#deps.clock.wallMs());
     if (!hasFields(report) || this.#appliedReports.get(report) === `${timeMs} ${name}`) return;
@@ -280,6 +284,7 @@ export class DeviceCache {
   }
 
   #begin(given: string, read: (name: string, reading: PendingRead) => Promise<KnownDevice>): Promise<KnownDevice> {
+    // Copy the name, because in V8 a substring retains the whole topic.
     const name = copyText(given);
     const reading: PendingRead = { changeCount: 0, values: [] };
     const end = this.#withSlot(() => read(name, reading)).finally(() => this.#pendingReads.delete(name));
@@ -311,6 +316,7 @@ export class DeviceCache {
   async #readUnlessFailing(name: string, reading: PendingRead, needsValues: boolean): Promise<KnownDevice> {
     if (this.#isFailing) await nextTurn(this.#deps.clock);
     const entry = this.#isFailing ? this.#findUsable(name, needsValues) : undefined;
+    // An entry whose desired values are still unknown is always read again.
     if (entry?.known.wanted === undefined || !this.#isStale(entry)) return this.#read(name, reading, needsValues);
     return entry.known;
   }
@@ -320,6 +326,7 @@ export class DeviceCache {
     const begin = { readAt: deps.clock.now(), doubtCount: this.#staleGeneration, awaitsRepair: false };
     const [before, valuesCount] = [this.#entries.get(name), this.#valuesGeneration];
     const followed = before?.known.values;
+    // Reports keep cached values current, so they are read again only if the entry is stale.
     const mustRead = before === undefined || followed === undefined ? needsValues : this.#isStale(before);
     const stored = mustRead ? await deps.readValues(name) : undefined;
     for (let reads = 1; ; reads += 1) {

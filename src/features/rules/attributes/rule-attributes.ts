@@ -25,6 +25,7 @@ import { type KnownDevice, toAttributes } from './known-device.js';
 export interface RuleAttributesDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
   readonly monitor: RuleMonitor;
   readonly quota: TenantQuota | undefined;
+  /** The rule's reference to the shared device cache. */
   readonly lease: AttributesLease;
   /** True if the rule has reached its concurrency limit. */
   isFull(): boolean;
@@ -82,8 +83,8 @@ export class RuleAttributes {
   }
 
   /**
-   * True while accepted events wait for their attributes. The state of a key then cannot predict the effect of a later
-   * event.
+   * True while accepted events wait for their attributes. The rule's state is then behind, and must not be used to
+   * predict whether a later event would change it.
    */
   get holdsTaken(): boolean {
     return !this.#takenEvents.isEmpty;
@@ -107,8 +108,9 @@ export class RuleAttributes {
   }
 
   /**
-   * Passes a new event to `take`, immediately or once its device has been read. An event has an `id` if its sender
-   * waits for the result. `id` and `isOwn` are passed on unchanged.
+   * Passes a new event to `take`, the rule's next stage, immediately or once its device has been read. An event has an
+   * `id` if its sender waits for the result, and `isOwn` means that this node created that id. Both are passed on
+   * unchanged.
    */
   admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const { topic, value, headers, source, captures } = event;
@@ -126,9 +128,10 @@ export class RuleAttributes {
   }
 
   /**
-   * Called on the owner of a key for an event from another node. Returns the event with its attributes, which are
-   * missing if that node runs an earlier version. Returns `undefined` if they must be read first. An event with an id
-   * is then retried by its sender, and any other is passed to `keyed` later.
+   * Called for an event that another node has forwarded, because this node holds the rule's state for the event's key.
+   * Returns the event with its attributes, which are missing if the other node runs an earlier version. Returns
+   * `undefined` if they must be read first. An event with an id is then retried by its sender, and any other is passed
+   * to `keyed` later.
    */
   completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
     const { event, id } = taken;
@@ -144,8 +147,8 @@ export class RuleAttributes {
   }
 
   /**
-   * Runs the actions for an output. An output that has no event, or comes from an earlier version, gets the current
-   * attributes. If they cannot be read, only the actions that need them fail.
+   * Runs the actions for an output, which is what a rule passes to its actions. An output that has no event, or comes
+   * from an earlier version, gets the current attributes. If they cannot be read, only the actions that need them fail.
    */
   runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
     const queue = this.#outputs;

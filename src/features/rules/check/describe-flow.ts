@@ -30,6 +30,7 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
       : { ...box, text: toLine(node) };
   }
   const kinds = [...actions, ...filters];
+  // Builds the box for one item of a list of steps. An item without an action or filter is a `select`.
   function* toStep(item: ParsedNode, id: string): Sliced<FlowBox> {
     const kind = findFields(item, kinds)[0]?.[0] ?? 'select';
     const box = yield* toBox(findChild(item, kind) ?? item, kind, id, `${id}.${kind}`);
@@ -80,6 +81,7 @@ function findFields(map: ParsedNode | null, names: readonly string[]): (readonly
 }
 
 function toLine(node: ParsedNode): string {
+  // Strip the outer braces of a map.
   const line = isMap(node) ? toText(node).slice(2, -2) : toText(node);
   return line.replaceAll(/\s+/g, ' ').trim().slice(0, 200);
 }

@@ -47,6 +47,7 @@ export function isSatisfiable(constraints: readonly Constraint[]): boolean {
 
 function toTest(node: ASTNode, constants: Map<string, Set<unknown>>): Test {
   const { op, args } = node;
+  // In the CEL syntax tree, `value` is a literal, `!_` is negation, and `-_` is unary minus.
   if (op === 'value') return () => args === true;
   if (op === '!_') {
     const inner = toTest(args, constants);
@@ -92,6 +93,7 @@ function findConstant({ op, args }: ASTNode): unknown {
   return typeof inner === 'number' ? -inner : undefined;
 }
 
+/** Returns one value from each range that the constants distinguish. */
 function findCases(constants: ReadonlySet<unknown>): readonly unknown[] {
   const all = [...constants];
   if (all.every((one) => typeof one === 'boolean')) return [true, false];

@@ -64,6 +64,7 @@ export class ModelCheck {
     return this.#isFull(steps + searched);
   }
 
+  /** Checks the event name in a `from` pattern, and returns the properties of its product, if that has a model. */
   #readSource(node: ParsedNode): Fields | undefined {
     const [, product = '', rest = ''] = /^\/?device\/([^/*{]+)\/[^/]+(.*)$/.exec(textOf(node)) ?? [];
     const model = this.#findModel(segmentToText(product));
@@ -74,7 +75,10 @@ export class ModelCheck {
     return model?.properties;
   }
 
-  /** The totals read the properties of the products, and the rest of the rule reads the totals. */
+  /**
+   * Checks a rule with `total`, which aggregates properties over many devices. The totals read the properties of the
+   * products, and the rest of the rule reads the totals.
+   */
   *#checkTotals(
     rule: ParsedNode,
     totals: ReturnType<typeof pairsOf>,
@@ -90,6 +94,10 @@ export class ModelCheck {
     for (const node of scalarsOf(rule)) yield* this.#checkProperties(node, [names], 'the total');
   }
 
+  /**
+   * Checks each path such as `value.properties.a.b` in an expression, one level at a time. If a `(` follows, the last
+   * name is a method and is skipped.
+   */
   *#checkProperties(node: ParsedNode, sources: readonly Fields[], owner = 'the product'): Sliced<void> {
     for (const match of textOf(node).matchAll(/(?<![\w."'])((?:value|previous)\.properties\.)(\w+(?:\.\w+)*)(\()?/g)) {
       const [, head = '', path = '', call] = match;
@@ -119,8 +127,10 @@ export class ModelCheck {
     );
     const model = this.#findModel(textOf(product));
     const name = textOf(field);
+    // A name with `{` is a template, which is known only at run time.
     if (model?.commands === undefined || name === '' || name.includes('{')) return;
     if (!Object.hasOwn(model.commands, name)) {
+      // Every device has the commands `read` and `write`.
       const commands = { read: {}, write: {}, ...model.commands };
       this.#expect(this.#place(field), `a command of ${textOf(product)}`, name, commands);
     }

@@ -31,7 +31,8 @@ const checksOf = perNode('checks of rules against products', ({ parts }) => ({
 /**
  * Returns the hooks with which stored rules are checked when a product is applied. `open` returns a function that
  * describes why a rule does not match the new model. `review` warns of rules that use the arrival time although the
- * product's readings have their own timestamps.
+ * product's readings have their own timestamps, which its `timeField` or a protocol profile declares. Its `take` is
+ * first called with each product that is being applied.
  */
 export function followProducts(node: HostNode): NonNullable<ResourceKind['follows']> {
   const { clock } = node.parts;

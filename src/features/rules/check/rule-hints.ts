@@ -30,12 +30,14 @@ function findMissingFieldHint(
 ): string | undefined {
   if (field === undefined) return undefined;
   const { in: taken = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;
+  // `out` counts the events that produced an output.
   if (out === 0 && unknown >= Math.max(taken - failed, matched)) {
     return `no event had the field ${field}; check its name`;
   }
   return taken > 0 && filtered === taken ? `no event has passed, and some lacked ${field}` : undefined;
 }
 
+/** `behind` counts events from a clock that was reset, and `unheard` published events that had no subscriber. */
 function findHintForPassed({ behind = 0, published, unheard }: Readonly<Record<string, number>>): string | undefined {
   if (behind > 0) return 'the clock of a device was reset, so its events counted at their arrival';
   return published !== 0 && unheard === published ? 'nobody subscribes to what the rule publishes' : undefined;

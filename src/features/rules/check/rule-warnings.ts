@@ -38,6 +38,7 @@ function findSharedKey(rule: ParsedRule): string[] {
   collectNames(parse(rule, each), names);
   const captureAt = (at: number): string | undefined =>
     sources.flatMap(({ captures }) => captures).find(({ index }) => index === at)?.name;
+  // In `/device/{product}/{id}`, these are the segments 1 and 2.
   const [product, device] = [captureAt(1), captureAt(2)];
   const text = textOf(each);
   const hasDevice = names.has(device ?? '') || /\bvalue\.device\b/.test(text);
@@ -47,11 +48,13 @@ function findSharedKey(rule: ParsedRule): string[] {
   return [`each leaves out the product, so boiler/1 and pump/1 share one key; write each: ${suggestion}`];
 }
 
+/** Warns if no event can ever clear the alarm. */
 function findEndlessAlarm(rule: ParsedRule): string[] {
   const { alarm: plan, window } = rule.plan;
   if (plan === undefined) return [];
   const alarm = findChild(rule.node, 'alarm');
   const [raise, clear] = [findChild(alarm, 'raise'), findChild(alarm, 'clear')];
+  // Without `clear`, an alarm clears when `raise` becomes false, unless it counts occurrences (`times`).
   const end = clear ?? (plan.times === undefined ? raise : undefined);
   // `clear: false` means that only a user clears the alarm.
   if (end === undefined || /^false$/i.test(textOf(clear))) return [];

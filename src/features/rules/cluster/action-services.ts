@@ -64,6 +64,7 @@ class ActionServices implements RuleServices {
   }
 
   invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown> {
+    // `outsideCalls` keeps an action from inheriting the deadline and headers of the call that published the event.
     return outsideCalls(() => this.#node.rpc.invoke(service, method, input, options));
   }
 
@@ -121,9 +122,11 @@ class ActionServices implements RuleServices {
 
   createId(): string {
     this.#ids += 1;
+    // The epoch is higher after each restart of the node.
     return `${this.#node.name}/${this.#node.epoch}/${this.#ids}`;
   }
 
+  /** Runs a request to an external server. `extend` restarts its timeout with another duration. */
   #withTimeout<T>(
     timeoutMs: number,
     cancel: CancelToken,

@@ -18,7 +18,10 @@ type AlarmsNode = Parameters<typeof clusterAlarms>[0];
 
 /** The responses of all nodes to one list request. */
 interface OwnerResponses {
-  /** The responses of all rounds, oldest first. */
+  /**
+   * The responses of all rounds, oldest first. Each part has the alarms of one rule on one node, the rule's number of
+   * `slots`, and the slots that this node has `served`, with their alarm counts.
+   */
   readonly parts: readonly OwnAlarms[];
   /** True if `parts` covers every slot of every rule. */
   readonly isComplete: boolean;
@@ -35,8 +38,8 @@ const movingMs = 1000;
 const movingBackoff: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
 
 /**
- * Returns the alarms API of the cluster for any running node, which needs no rule of its own. Without `parts`, a list
- * does not wait for keys that are moving.
+ * Returns the alarms API of the cluster for any running node, which needs no rule of its own. Without `node.parts`,
+ * which has the clock, a list does not wait for keys that are moving.
  */
 export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<Pick<HostNode, 'parts'>>): Alarms {
   return {
@@ -80,6 +83,8 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
   // characters of a rule name.
   const newestLast = parts.flatMap(({ alarms }) => alarms).toSorted((left, right) => left.atMs - right.atMs);
   const found = new Map(newestLast.map((alarm) => [`${alarm.rule} ${alarm.key}`, alarm]));
+  // A node truncates a response that gets too large (`isCut`). The page must end before the earliest such cut, or it
+  // would skip alarms of that node.
   const [cut] = parts
     .flatMap(({ rule, alarms, isCut }) => (isCut === true ? `${rule} ${alarms.at(-1)?.key}` : []))
     .toSorted();
@@ -148,6 +153,7 @@ function countBySlot(parts: readonly OwnAlarms[]): ReadonlyMap<string, ReadonlyM
   return rules;
 }
 
+/** Sends the command to the first node that confirms that it runs the rule. */
 async function change({ rpc }: AlarmsNode, command: AlarmCommand): Promise<Alarm> {
   const { rule } = command;
   const client = rpc.client(peersContract);

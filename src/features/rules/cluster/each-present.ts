@@ -74,6 +74,7 @@ export async function readReports(node: HostNode, device: string): Promise<reado
   return hasDirectory(node) ? toReports(device, await readLatest(node, device)).parts : [];
 }
 
+/** Converts a pattern to a device selector of the directory, such as `boiler/*`. */
 function toSelector({ segments: [, product = '*', id = '*'] }: TopicPattern): string {
   if (product.startsWith('*')) return '*';
   return refToName({ product: segmentToText(product), id: id.startsWith('*') ? '*' : segmentToText(id) });
@@ -91,6 +92,7 @@ function toFilter({ segments: [, ...segments] }: TopicPattern): string {
  * parent, also if the node of both has stopped.
  */
 function mayReconnect({ reason, via }: DeviceInfo, goneParents: ReadonlySet<string>): boolean {
+  // `via` is the parent through which the device was connected.
   if (reason === 'parent-offline') return via !== undefined && !goneParents.has(via);
   return reason === 'stopping' || reason === 'node-lost';
 }
@@ -110,6 +112,7 @@ async function findGoneParents(node: HostNode, devices: readonly DeviceInfo[]): 
   return gone;
 }
 
+/** Returns the state topic and the report topic of a device. */
 function toTopics(
   node: HostNode,
   tenant: string | undefined,
@@ -142,7 +145,8 @@ function toTopics(
       read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
     });
   }
-  // The reports of an edge with a prefix arrive on other topics.
+  // Skip a device whose id has a slash: it belongs to an edge (a remote node) with a prefix, whose reports arrive on
+  // other topics.
   if (findTenant(info.device) === tenant && !id.includes('/')) {
     const read = async () => toReports(info.device, await readLatest(node, info.device));
     topics.push({ topic: reportTopic({ product, id }), read });
@@ -165,6 +169,7 @@ function toReports(
     ([property, timeMs]) =>
       [property, timeMs, properties[property], byName.get(property) ?? ([0, 1, timeMs, timeMs] as const)] as const,
   );
+  // `replaced` has the previous value of each property that is now `null`.
   const values = [...replaced, ...last].map(([property, timeMs, value, order]) => ({
     property,
     timeMs,

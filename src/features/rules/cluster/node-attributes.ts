@@ -92,6 +92,7 @@ class NodeAttributes {
     const unlisten = productsOf(this.#node).added.add(markStale);
     let members = '';
     const following = members$.subscribe(() => {
+      // The epoch changes when a node restarts.
       const now = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
       if (members !== now.join()) markStale();
       members = now.join();

@@ -48,6 +48,7 @@ export interface StartedRunner {
 /** The state that all rules of a node share, whether they come from files or resources. */
 interface NodeRunners {
   readonly runners: Set<RuleRunner>;
+  /** The parts of a `RuleHost` that do not depend on the tenant or the runner. `startRunner` adds the others. */
   readonly host: Required<
     Omit<
       RuleHost,
@@ -96,23 +97,30 @@ export async function startRunner(
     clock: parts.clock,
     logger: parts.logger,
     services: actionServicesOf(node),
+    // The registry of the rules for which the acknowledgement of a device report waits.
     sinks: nodeSinksOf(node),
+    // `isPlain`: the node runs without replication. `isStrict`: it has replication, so a rule's key never has two
+    // owners.
     isPlain: durablePublisherOf(node) === undefined,
     isStrict: replicationFactorOf(node) !== undefined,
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),
+      // Opens the cache of device attributes, such as labels and settings.
       openFacts: (quota: TenantQuota | undefined) => nodeAttributesOf(node).open(tenant, quota),
+      // Lists the topics that already have a value, on which a new rule evaluates its alarm.
       eachPresent: (patterns: readonly string[]) => eachPresent(node, tenant, patterns),
       readReports: (device: string) => outsideCalls(() => readReports(node, device)),
       devices: createDeviceFeed(node, tenant),
       openUptime: () => uptimeOf(node),
+      // Writes alarm changes to the device history.
       notes: historyNotesOf(node),
       findModel: (product: string) => productsOf(node).find(product)?.model,
       logAtDevice: (device: string, text: string) =>
         void outsideCalls(() => logRuleFailure(node, device, text)).catch((error: unknown) =>
           parts.logger.debug('the failure of a rule was not logged at its device', { device, error }),
         ),
+      // The node's health warnings.
       concerns: healthOf(node),
       queues: receiversOf(node),
       ...ownHost,

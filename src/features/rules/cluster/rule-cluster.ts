@@ -33,6 +33,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   const { parts, rpc } = node;
   const placement = await placementOf(node);
   const alarmRules = (): Map<string, KeyedRule> => new Map([...runners].flatMap((runner) => runner.alarmRules()));
+  // When the mutes of some rules change, reload their state so that their alarms are evaluated again.
   const mutes = new SharedMutes(node, (names) => {
     const rules = alarmRules();
     for (const { state } of names.flatMap((name) => rules.get(name) ?? [])) state.reload(state.store.machine.plan);
@@ -51,6 +52,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
         return listOwn(alarmRules(), query, readField(given, 'mayCut') === true);
       },
       change: (given) => {
+        // `wish` is the action: `acknowledge` or `clear`.
         const { wish, ...request } = readAlarmCommand(given.wish, given);
         const keyed = alarmRules().get(request.rule);
         if (keyed === undefined) {
@@ -76,12 +78,14 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   });
   await mutes.start();
   return {
+    // The state of earlier versions of rules, which is retained for a rollback.
     spared: retainedRecordsOf(node),
     placement,
     slots,
     clockId: nameToClockId(node.name),
     aheadOf: (clockId) => clocks.aheadOf(clockId),
     hasOldNodes: () => clocks.oldNodes.size > 0,
+    // Queries the owner of a key whether an event would change its state.
     questions: queries,
     mutes: mutes.table,
   };
@@ -102,6 +106,7 @@ function listOwn(
   return (rule === undefined ? [...rules.keys()].toSorted() : [rule]).flatMap((name) => {
     const own = rules
       .get(name)
+      // Rules before the cursor still report their counts, but no alarms.
       ?.ownAlarms(name === afterRule ? after.slice(name.length + 1) : '', name < afterRule ? 0 : left, size);
     left = own?.isCut === true ? 0 : left - (own?.alarms.length ?? 0);
     return own ?? [];

@@ -50,6 +50,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
     remedy: 'wait for other checks and dry runs, or raise --max-old-space-size',
   };
   const readInfo = (name: string): Promise<RuleInfo> => gatherInfo(node, { name });
+  // Runs a rule over the stored history. `fills` also stores the readings that it publishes.
   const runPast = async (request: PastRequest, cancel: CancelToken, fills: boolean): Promise<PastResult> => {
     const { servePast } = await import('../dry-run/serve-past.js');
     return withHeap(pool, (heap) =>
@@ -181,6 +182,7 @@ async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<
   return { nodes: answers.flatMap(({ nodes }) => nodes), missing };
 }
 
+/** Adds one node's row of a rule to the sum over all nodes. */
 function addRows<Row extends ServedRow>(sum: Row, row: Row): Row {
   const { nodes, pausedOn, counters: more, lastError, hasAlarm, hint, missingField } = row;
   const counters = { ...sum.counters };
@@ -201,7 +203,8 @@ function addRows<Row extends ServedRow>(sum: Row, row: Row): Row {
 
 function withHint<Row extends ServedRow>(served: Row): Omit<Row, 'hasAlarm' | 'missingField'> {
   const { hasAlarm = false, missingField, ...row } = served;
-  // Ignore `unheard` for an alarm, which is listed whether or not anyone subscribes to its changes.
+  // `unheard` counts published events without a subscriber. Ignore it for an alarm, which is listed whether or not
+  // anyone subscribes to its changes.
   const counters = hasAlarm ? { ...served.counters, unheard: 0 } : served.counters;
   const hint =
     served.hint ?? (served.pausedOn.length === 0 ? findHint(served.from, counters, [], missingField) : undefined);
@@ -226,6 +229,7 @@ function tapAll(self: HostNode, name: string, summary: boolean): Observable<Rule
   });
 }
 
+/** Runs work that charges its memory to the pool, and releases that memory afterwards. */
 async function withHeap<Result>(pool: HeapPool, use: (heap: HeapShare) => Promise<Result>): Promise<Result> {
   const heap = new HeapShare(pool);
   try {

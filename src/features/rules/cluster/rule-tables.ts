@@ -13,6 +13,7 @@ export function readTable(given: string, keyName?: string): ReadonlyMap<string, 
   if (given.length > lengthMax) throw tableError(`a table has at most ${lengthMax} characters`);
   // Remove a byte order mark, and the `sep=` line with which Excel may declare the separator.
   const text = given.replace(/^\uFEFF?(?:sep=.(?=\r|\n))?/i, '');
+  // The delimiter is the first comma, semicolon or tab outside quotes in the first line.
   const delimiter = /[,;\t]/.exec(/\S.*/.exec(text)?.[0].replaceAll(/"[^"]*"/g, '') ?? '')?.[0] ?? ',';
   const [names, ...lines] = parseLines(text, delimiter);
   if (names === undefined) throw tableError('a table begins with the names of its columns, such as product,max');
@@ -33,6 +34,7 @@ function linesToRows(
   delimiter: string,
   keyName: string | undefined,
 ): Map<string, unknown> {
+  // Without a `keyName`, this finds the first column that has a name.
   const keyAt = names.findIndex((name) => name !== '' && name === (keyName ?? name));
   const rows = new Map<string, unknown>();
   const aliases = findAliases(names);

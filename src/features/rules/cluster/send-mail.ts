@@ -34,6 +34,7 @@ export async function sendMail(mail: Mail, signal: AbortSignal, onWritten?: () =
   if (sent.rejected.length > 0) throw toPartialFailure(to, sent.rejected, listDeferred(sent));
 }
 
+/** `rejected` has all addresses that the server did not accept, and `deferred` those of them that may be retried. */
 function toPartialFailure(
   to: readonly string[],
   rejected: readonly string[],

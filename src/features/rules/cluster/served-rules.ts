@@ -76,6 +76,7 @@ export class ServedRules {
     const names = runner.compiled().map(({ name }) => name);
     for (const name of names) {
       this.#rules.set(name, [served, ...(this.#rules.get(name) ?? [])]);
+      // Start paused if any node has the pause responder of this rule.
       if (this.#node.bus.explain(pauseTopic(name)).responders.some(({ groups }) => groups.includes(pauseGroup))) {
         this.pause(name, true);
       }
@@ -115,6 +116,7 @@ export class ServedRules {
   }
 
   pause(name: string, isPaused: boolean): void {
+    // `#find` throws if the rule is unknown.
     for (const { runner } of this.#rules.get(name) ?? [this.#find(name)]) runner.pause(name, isPaused);
     this.#unmark(name);
     const group = { name: pauseGroup, strategy: 'local-first' } as const;
@@ -135,6 +137,7 @@ export class ServedRules {
     } = this.#node;
     return new Observable((subscriber) => {
       const send = (activity: RuleActivity): void => subscriber.next({ ...activity, node });
+      // Both limit the rate of a tap. `offer` takes each activity, and decides what is sent.
       const { offer, stop } = (isSummary ? createSummary : createExcerpt)({ clock, send, shorten: shortenActivity });
       subscriber.add(stop);
       subscriber.add(ended.add(() => subscriber.complete()));
