@@ -3,6 +3,10 @@
  * level: `written`, `delivered` or `handled`. The event travels to other nodes on *lanes*, the channels that carry
  * events to a peer, and a *copy* is the event on one lane. The `wheel…` fields belong to the timer wheel that enforces
  * the deadlines.
+ *
+ * A `Barrier` is a countdown latch for the local handlers. It starts with one count, which `settle(true)` releases once
+ * all handlers have the event. It records how many `failed`, whether a full queue dropped the event (`hasDropped`), and
+ * whether a retry would be useless (`isFinal`).
  */
 import { after, type Clock } from '../../base/clock.js';
 import type { TimerWheel, WheelEntry } from '../../base/time/timer-wheel.js';
@@ -34,6 +38,7 @@ export function publishConfirmed(
     const { clock, deadlines, self } = deps;
     const { level = 'delivered', timeoutMs = 5000 } = options;
     const done = level === 'handled' ? new Barrier() : undefined;
+    // Fast path: `publishLocal` returns `undefined`, without publishing, if the event needs groups or other nodes.
     const receipt = choose === undefined ? publisher.publishLocal(topic, value, options, done) : undefined;
     if (receipt !== undefined) return new LocalConfirmation(deps, receipt, done, resolve).begin(timeoutMs);
     const confirmation = new Confirmation(self, level, done, choose);
@@ -248,7 +253,8 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     const why = outcome === 'handler-dropped' ? dropped : outcome;
     (this.#missing ??= new Map()).set(copy.node, why === 'unsent' ? 'link-lost' : why);
     if (outcome !== 'unsent' && outcome !== 'refused' && outcome !== 'dropped') return;
-    // This copy was certainly not handled, so its groups may choose another member.
+    // This copy was certainly not handled, so the groups for which its node was chosen (`won`) may choose another
+    // member.
     const lost = (this.#lost ??= new Set()).add(copy.node);
     const again = this.#watched?.regroup(copy.won, lost);
     if (again === undefined) return;

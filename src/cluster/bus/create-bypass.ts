@@ -50,7 +50,9 @@ export function createBypass(deps: BypassDeps): BusBypass {
         { level: 'handled', timeoutMs },
       );
     },
+    // Returns the member that a group would choose, without publishing.
     findMember: (...choice) => publisher.findMember(...choice),
+    // Applies the `onDeliver` hook, for a caller that delivers an event to subscription `id` itself.
     viewOf: onDeliver && ((event, id) => assertSynchronous('onDeliver', onDeliver(event, id))),
   };
 }

@@ -48,7 +48,7 @@ export function createLocalBus(given: LocalBusOptions = {}): EventBus & { stop()
   // A bus with its own clock is usually part of a test, so it logs nothing by default.
   const chosen = chooseLogger(options.logger ?? (options.clock === undefined ? undefined : false), name);
   const logger = limitStacks(chosen, clock);
-  // The bus ends with its process, so one epoch is enough.
+  // The epoch tells restarts of a node apart. This bus ends with its process, so it is constant.
   const bus = new BusCore({ clock, random, logger, self: { name, epoch: 1 } }, options);
   logBusErrors(bus, logger, noMetrics);
   return Object.assign(bus, { stop: (): void => bus.end() });

@@ -69,6 +69,7 @@ class CreditReader implements AsyncIterator<unknown> {
   #requestMore(): void {
     const listener = this.#listener;
     const more = this.#queue.max - this.#queue.size - this.#outstanding;
+    // Request only when at least half of the queue is free.
     if (listener === undefined || this.#end !== undefined || more * 2 < this.#queue.max) return;
     this.#outstanding += more;
     this.#guard(() => listener(more));

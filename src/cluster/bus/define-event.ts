@@ -49,6 +49,7 @@ interface OnGap<Options> {
 
 type GapOf<Options> = Options extends { readonly onGap?: (gap: infer Gap) => void } ? Gap : never;
 
+/** The type of a stream consumer whose events have the types of a definition. */
 type Consumed<Consumer, Names extends string, Value> = Consumer extends AsyncIterable<infer Delivery> & {
   handle(handle: (event: infer Event) => unknown, options?: infer Options): infer Stop;
 }
@@ -156,6 +157,7 @@ export function defineEvent(
 function checkTopic(topic: unknown): void {
   const text = String(topic);
   const names = text.match(placeholder) ?? [];
+  // Replace each placeholder and MQTT wildcard with a literal segment, and validate the result as a plain topic.
   const why = findTopicError(text.replaceAll(/\/(?:\{[A-Za-z_]\w*\}|\+|#(?=\/?$))(?=\/|$)/g, '/x'));
   if (why === undefined && text === topic && text.startsWith('/') && new Set(names).size === names.length) return;
   const advice = 'begin with a slash, and give each open segment a name of its own, such as {id}';
@@ -177,6 +179,7 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
     decode(value);
     return topic.replaceAll(placeholder, (_all, name: string) => toSegment(names, name));
   };
+  // Turns `where` into a pattern, and returns it with the other options and the function that validates each event.
   const select = (given: Where<string> = {}): [pattern: string, rest: object, convert: EventConversion] => {
     const { where = {}, ...rest } = given;
     checkOptionNames(where, known, 'where');
@@ -239,6 +242,7 @@ function toCaptures(parts: readonly string[], topic: string): Record<string, str
   );
 }
 
+/** Builds the event for a handler. Its captures are the fixed values of `where` and the unescaped topic segments. */
 function toDefined({ topic, headers, source, captures: escaped }: BusEvent, value: unknown, where: object): BusEvent {
   const captures: Record<string, string> = { ...where };
   for (const name in escaped) captures[name] = segmentToText(escaped[name] ?? '');

@@ -51,6 +51,7 @@ export const emptyReceipt: Receipt = Object.freeze({ local: 0, nodes: 0, groups:
  * the option `only`, which accepts just some values of a topic segment.
  */
 export function buildPlanOfOne(subscriber: Subscriber): DeliveryPlan | undefined {
+  // `isPlain` means no group, no `only`, no dedicated lane, and events from both this node and others.
   if (subscriber.isPlain) return new SinglePlan(subscriber);
   if (subscriber.filter.only !== undefined) return undefined;
   let plan = plansOfOne.get(subscriber);
@@ -67,8 +68,8 @@ export function forgetPlanOfOne(subscriber: Subscriber): void {
 }
 
 /**
- * Plans cached per subscription, because a group member such as a rule may get more device topics than the topic cache
- * holds.
+ * Plans for topics that match a single subscription, cached by subscription. A group member such as a rule may match
+ * more device topics than the topic cache holds, and would otherwise rebuild the same plan again and again.
  */
 const plansOfOne = new WeakMap<Subscriber, DeliveryPlan>();
 

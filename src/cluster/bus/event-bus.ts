@@ -60,8 +60,9 @@ export interface EventBus extends BusApi {
    */
   onFault(listener: (fault: BusFault) => void): Unlisten;
   /**
-   * Listens to events that a receipt counted as on their way to another node and that did not arrive, or may not have.
-   * Together with the receipts and the gaps of subscribers, this accounts for every event between two living nodes.
+   * Listens to events that `publish` accepted for another node and that did not arrive, or may not have. Together with
+   * the receipts that `publish` returns and the gaps that are reported to subscribers, this accounts for every event
+   * between two living nodes.
    */
   onUndelivered(listener: (undelivered: Undelivered) => void): Unlisten;
   /** Shows who would get an event on this topic, and why. Throws `invalid-topic`. */
@@ -79,7 +80,7 @@ export interface EventBus extends BusApi {
   ): Observable<BusEvent>;
   /** All subscriptions of this node, with their counters. */
   subscriptions(): readonly SubscriptionInfo[];
-  /** Counters of the lanes to and from each known node. When a node stalls, its `inFlight` grows. */
+  /** Counters of the event channels (*lanes*) to and from each known node. When a node stalls, its `inFlight` grows. */
   links(): readonly BusLinkInfo[];
 }
 
@@ -117,9 +118,10 @@ export type Undelivered = UnknownDelivery | UnsentEvents | RefusedEvents;
 export interface UnknownDelivery {
   readonly kind: 'unknown';
   readonly node: string;
+  /** Identifies one start of that node. It is higher after each restart. */
   readonly epoch: number;
   readonly count: number;
-  /** Sequence numbers on the lane to that node, both included. */
+  /** The first and last sequence number of the events on the channel to that node. */
   readonly from: number;
   readonly to: number;
 }

@@ -38,8 +38,12 @@ export interface ExplainedSubscription {
 /** Another node that subscribed to the topic. */
 export interface ExplainedNode {
   readonly node: string;
+  /** Identifies one start of the node. It is higher after each restart. */
   readonly epoch: number;
-  /** The matching rows of its interest: patterns, `hashes`, or the lane of a lossless subscription. */
+  /**
+   * The matching rows of its interest: patterns, the word `hashes` for topics that it announced as hashes, or the lane
+   * of a lossless subscription.
+   */
   readonly because: readonly string[];
   /** False while its link is down: events wait for it. */
   readonly linked: boolean;
@@ -54,6 +58,7 @@ export interface ExplainedGroup {
   readonly name: string;
   /** The strategy as a member specified it, which may be an old name. */
   readonly strategy: GroupStrategy;
+  /** For each node: its number of members, and whether it can be chosen now. */
   readonly members: readonly { readonly node: string; readonly members: number; readonly usable: boolean }[];
   /** The node that would be chosen now with the topic as key; `undefined` where the choice is random. */
   readonly winner: string | undefined;
@@ -61,7 +66,7 @@ export interface ExplainedGroup {
   readonly member?: string;
 }
 
-/** Describes the subscriptions of this node in a plan. */
+/** Describes the subscriptions in a delivery plan: those for events of this node (`own`) and of others (`foreign`). */
 export function explainSubscriptions(plan: DeliveryPlan, topic: string): readonly ExplainedSubscription[] {
   const subscribers = new Set<Subscriber>();
   for (const recipients of [plan.own, plan.foreign]) {

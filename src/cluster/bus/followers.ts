@@ -25,11 +25,15 @@ export class Followers {
     if (this.#patterns.size > 0 && this.#patterns.delete(owner)) this.#changed();
   }
 
+  /** Checks whether any follower's pattern starts with `prefix`. */
   hasPrefix(prefix: string): boolean {
     return [...this.#patterns.values()].flat().some(({ text }) => text.startsWith(prefix));
   }
 
-  /** Returns false if certainly nobody follows the traces that begin on this topic. */
+  /**
+   * Returns false if certainly nobody follows the traces that begin on this topic. A topic without a leading slash is
+   * not normalised yet, so it cannot be ruled out.
+   */
   mayFollow(topic: string): boolean {
     this.#tracedPrefixes ??= [
       ...new Set([...this.#patterns.values()].flat().flatMap(({ text }) => tracedPrefixOf(text))),
@@ -43,6 +47,7 @@ export class Followers {
     this.onChange?.();
   }
 
+  /** Checks whether any follower's pattern matches the topic of a span or a log line. */
   matches(topic: string): boolean {
     const segments = topicToSegments(topic);
     for (const patterns of this.#patterns.values()) {
@@ -78,6 +83,10 @@ export function isForFollowers({ topic, headers }: Pick<BusEvent, 'topic' | 'hea
   return headers[traceTopicHeader] === '' && (isTelemetryTopic(topic) || isNoteTopic(topic));
 }
 
+/**
+ * Returns the literal topic prefix that a trace pattern follows: `/trace/room/*` gives `/room`. Other patterns give an
+ * empty list.
+ */
 function tracedPrefixOf(pattern: string): readonly string[] {
   return pattern.startsWith('/trace/') ? [pattern.slice('/trace'.length).replace(/\/?[*{].*/s, '')] : [];
 }

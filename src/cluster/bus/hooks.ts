@@ -11,8 +11,8 @@ export interface Draft {
 }
 
 /**
- * An operation that the `allow` hook decides about. `node` is the name of this node, or of the guest or peer that
- * attempts it.
+ * An operation that the `allow` hook decides about. `node` names who attempts it: this node, another node, or a
+ * connected program such as the command line.
  */
 export interface AccessRequest {
   readonly action: 'publish' | 'broadcast' | 'subscribe' | 'request' | 'respond';
@@ -52,7 +52,7 @@ export function assertAllowed(hooks: BusHooks, request: AccessRequest): void {
 export function hookHandler({ onDeliver }: BusHooks, handler: EventHandler, id: string): EventHandler {
   if (onDeliver === undefined) return handler;
   return (event) => {
-    // The hook may change the value in place.
+    // The hook may change the value in place, which would make its cached encoding stale.
     SharedEvent.forgetPacked(event);
     const changed = assertSynchronous('onDeliver', onDeliver(event, id));
     return changed === undefined ? undefined : handler(changed);

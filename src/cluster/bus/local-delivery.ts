@@ -56,7 +56,10 @@ export class LocalDelivery {
     for (const pattern of subscriber.filter.patterns) this.#trie.remove(pattern, subscriber);
   }
 
-  /** Restricts a subscription to local events. It MUST already be withdrawn from the other nodes. */
+  /**
+   * Restricts a subscription to local events, by turning off its option `broker`. The other nodes MUST already have
+   * been told to stop sending to it.
+   */
   keepLocal(subscriber: Subscriber): void {
     this.remove(subscriber);
     subscriber.options = { ...subscriber.options, broker: false };
@@ -72,7 +75,8 @@ export class LocalDelivery {
     subscriber.state.revision += 1;
     for (const pattern of filter.patterns) this.#trie.add(pattern, subscriber);
     for (const pattern of old.patterns) if (!retained.has(pattern.text)) this.#trie.remove(pattern, subscriber);
-    // Invalidate cached plans, because an unchanged pattern may have a different `only` or other captures.
+    // Invalidate cached plans, because an unchanged pattern may have other captures, or other allowed values in the
+    // option `only`.
     this.#trie.invalidate();
   }
 
@@ -134,8 +138,10 @@ function deliverNow(
   if (event.headers !== noHeaders && isForFollowers(event)) {
     return offerToFollowers(recipients.plain.concat(chosen), event, done);
   }
+  // `tiered` means that the recipients have different priorities.
   if (recipients.tiered) return deliverTiers([...recipients.plain, ...chosen].toSorted(byPriority), event, done);
   let taken = 0;
+  // `plain` lists the subscriptions outside groups, and `only` is set if there is exactly one.
   const { only } = recipients;
   if (only !== undefined) taken = only.offer(event, undefined, done) ? 1 : 0;
   else taken = offerEach(recipients.plain, event, done);
@@ -186,7 +192,10 @@ function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: B
   return taken;
 }
 
-/** Releases the tier's initial hold, and forwards its result to `done`. */
+/**
+ * Ends a tier: releases the count with which its barrier started, so that it opens when its handlers finish, and
+ * forwards its result to `done`.
+ */
 function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
   if (tier === undefined) return;
   done?.hold();

@@ -44,6 +44,7 @@ export function createObservable(
       'overflow: an Observable cannot slow its source; subscribe with a handler',
     );
   }
+  // A typed event of `defineEvent` passes a function that validates each value.
   const convert = findConversion(options);
   let current = patterns;
   let currentOptions = options;
@@ -62,11 +63,13 @@ export function createObservable(
       subscription.stop();
     };
   });
+  // With request contexts, `guard` keeps RxJS operators from processing one event in the context of another.
   return Object.assign(contexts?.observed.guard(observable) ?? observable, {
     async ready(readyOptions?: Parameters<BusSubscription['ready']>[0]): Promise<void> {
       await Promise.all([...live].map(({ subscription }) => subscription.ready(readyOptions)));
     },
     update(next: string | readonly string[], only?: OnlyValues): void {
+      // Called only to validate, so that invalid patterns throw even while there is no observer.
       createSubscriptionFilter(next, only);
       for (const { subscription } of live) subscription.update(next, only);
       current = next;

@@ -22,7 +22,9 @@ export interface OpenRequestOptions {
   readonly clock: Clock;
   readonly topic: string;
   readonly timeoutMs: number;
+  /** Ends the request without an error if no response arrives for this long. */
   readonly stallMs: number | undefined;
+  /** Ends the request after this many responses. */
   readonly answersMax: number | undefined;
   readonly cancel: CancelToken | undefined;
 }
@@ -168,6 +170,7 @@ export class OpenRequest {
     return {
       onResponse: (value, headers) => {
         if (this.#over) return;
+        // `packed` is the value in encoded form, if the responder has already produced it.
         const metadata = { headers, source: node, expiresAt: undefined, packed: takePackedPart(value) };
         this.#responses.push({ event: new SharedEvent(this.#options.topic, value, metadata), source: index });
         this.#restartStall();
@@ -207,7 +210,7 @@ export class OpenRequest {
   }
 }
 
-/** Checks whether an error came from a handler, which is more informative than the failure of another node. */
+/** Checks whether an error came from a handler (`ran`), which is more informative than the failure of another node. */
 function isHandlerError(error: ClusterError | undefined): boolean {
   return error?.ran === true && error.code !== 'no-responders';
 }

@@ -79,6 +79,7 @@ export interface Route {
 export interface RouteGroup {
   readonly name: string;
   readonly strategy: CurrentGroupStrategy;
+  /** True if a member used the deprecated name of the strategy. */
   readonly hasOldName?: boolean;
   readonly nodes: readonly RouteMember[];
 }
@@ -86,6 +87,7 @@ export interface RouteGroup {
 /** One node's members of a group. */
 export interface RouteMember {
   readonly node: string;
+  /** Identifies one start of the node. It is higher after each restart. */
   readonly epoch: number;
   /** Creation order of the node's oldest member: smaller is older. */
   readonly order: number;

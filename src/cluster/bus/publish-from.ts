@@ -185,6 +185,7 @@ async function push(
 
 interface PushedSourceDeps {
   readonly target: PublishFromTarget;
+  /** Publishes one value. */
   readonly take: (value: unknown) => void;
   readonly resolve: (dropped: number) => void;
   readonly reject: (error: unknown) => void;
@@ -246,8 +247,8 @@ class PushedSource {
   }
 
   /**
-   * Continues in the publisher's async context. A subscriber ends the wait, and its context must not leak into the
-   * events.
+   * Continues in the publisher's async context. The callback that ends a wait runs in the context of a subscriber,
+   * which must not leak into the published events.
    */
   #resume(run: () => void): void {
     this.#context.runInAsyncScope(() => this.#guard(run));

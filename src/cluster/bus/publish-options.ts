@@ -8,8 +8,8 @@ import type { BusHooks } from './hooks.js';
 import type { PublishFromOptions } from './publish-from.js';
 
 /**
- * Internal option of `publish` and `request`: the value already encoded as MessagePack by `packInSlices`. Other nodes,
- * edges and streams then get these bytes, so a large value is not encoded again.
+ * Internal option of `publish` and `request`: the value already encoded as MessagePack by `packInSlices`. These bytes
+ * are then sent to other nodes and stored in streams, so that a large value is not encoded again.
  */
 export const packedOption: unique symbol = Symbol('packed value');
 
@@ -23,8 +23,8 @@ export function findPackedOption(options: PackedPublishOptions, hooks: BusHooks)
 }
 
 /**
- * Validates the options of an event from a local caller or a guest, so that receivers accept whatever this node sends.
- * Throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
+ * Validates the options of an event that is published on this node, so that receivers accept whatever it sends. Throws
+ * `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
  */
 export function checkPublishOptions(options: PublishOptions): void {
   checkOptionNames(options, publishNames, 'publish');

@@ -49,7 +49,8 @@ export interface PublisherDeps {
  *
  * The `Outlet` sends to other nodes on *lanes*, and a *copy* is one event on one lane. Each peer has one shared lane,
  * and one more for each *lossless* subscription (`overflow: 'block'`). Choosing the group members for an event is its
- * *election*; in that code, `here` is a group's members on this node and `there` those on other nodes.
+ * *election*. A *plain* route uses only shared lanes for subscriptions outside groups. Recipients and routes are cached
+ * with a precomputed `receipt`, whose `local` and `nodes` count the receivers outside groups.
  *
  * `#publishRouted` is the general path. Fast paths skip it for events without hooks or groups that stay on this node,
  * or that have no options and use only shared lanes.
@@ -81,6 +82,7 @@ export class Publisher {
     if (options !== noOptions) checkPublishOptions(options);
     if (this.#hooked) return this.#publishHooked(topic, value, options);
     const found = this.#delivery.find(topic);
+    // `own` lists the local recipients of an event that this node publishes.
     const recipients = found.match.own;
     const route = this.#outlet?.find(found.topic);
     const hasGroups = isElecting(recipients.groups, route, options);
@@ -179,7 +181,10 @@ export class Publisher {
     const { topic, value, headers } = event;
     const ttlMs = (OwnEvent.findExpiry(event) ?? Infinity) - this.#deps.clock.now();
     if (ttlMs < 0) return nothingWatched;
+    // `groupOnlyMark` makes the receiving node deliver the event to the group alone. Check that it fits into the
+    // headers.
     checkHeaderStrings({ [bypassHeader]: groupOnlyMark, ...headers });
+    // An event whose topic is not a valid topic came from a broadcast, and has a pattern there.
     const broadcast = findTopicError(topic) !== undefined;
     const routed = {
       topic,
@@ -189,6 +194,7 @@ export class Publisher {
       mark: groupOnlyMark,
     };
     const { sent, isLocal, done } = this.#sendAgain(routed, value, [group], new Set(except));
+    // The barriers are countdown latches. Keep the caller's closed until the new local handler is done.
     watch.done?.hold();
     done?.whenOpen(() => watch.done?.settle(done.failed === 0));
     done?.settle(true);
@@ -396,6 +402,7 @@ export class Publisher {
       groups += 1;
       if (winner !== this.#deps.self.name) {
         const lane = this.#chooseLane(there, winner, choice.key);
+        // `addWinner` fails if the node already has as many groups as one event can name.
         if (lane === undefined) dropped += addWinner(byNode, winner, name) ? 0 : 1;
         else byLane.push({ node: winner, lane, group: name });
       } else if (here !== undefined) {
@@ -443,6 +450,9 @@ export class Publisher {
     return { name, epoch, order, local: true, members: members.length, inFlight, isFull: members.every(isFull) };
   }
 
+  /**
+   * Calls a value that was given as a function. With `checkValues`, returns the value as another node would decode it.
+   */
   #evaluate(value: unknown): unknown {
     const evaluated: unknown = typeof value === 'function' ? value() : value;
     return this.#deps.checkValues ? toReceived(evaluated) : evaluated;
@@ -466,8 +476,11 @@ export const noOptions: PublishOptions = Object.freeze({});
 
 /** Observes one confirmed publish. */
 export interface Watch {
+  /** A countdown latch that opens when the local handlers are done. Set only if the publisher waits for them. */
   readonly done: Barrier | undefined;
+  /** Receives the outcome of each copy for another node. */
   readonly confirming: ConfirmListener;
+  /** Selects the groups and subscriptions to skip, because the caller delivers to them itself. */
   readonly choose: ChooseBypassed | undefined;
 }
 

@@ -35,8 +35,10 @@ import type { SubscriberHost } from './subscriber.js';
  */
 export class Responder {
   readonly options: ResolvedSubscribeOptions;
+  /** Creation order within this bus. */
   readonly order: number;
   filter: SubscriptionFilter;
+  /** Increases with each update of the filter. */
   revision = 0;
   received = 0;
   handled = 0;
@@ -47,10 +49,12 @@ export class Responder {
   isLeaving = false;
   readonly #host: ResponderSetup['host'];
   readonly #handler: BusRespondHandler;
+  /** Tracks and limits the memory of abandoned handlers on this node. */
   readonly #late: LateHandlers | undefined;
   readonly #logger: Logger;
   /** The running requests whose handler has returned an async iterable. */
   readonly #streams = new Set<HandlerRun>();
+  /** Gives handlers a request context, with metadata, deadline and signal. Absent if the node uses none. */
   readonly #contexts: NodeContexts | undefined;
   #idleWaiters: (() => void)[] = [];
 
@@ -116,7 +120,8 @@ export class Responder {
       return new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrencyMax} requests`);
     }
     if (this.#late?.isNearLimit !== true) return undefined;
-    // A request names no login, so all requesters share one budget.
+    // Small requests are admitted anyway. A bus request does not identify its sender, so all requesters share one
+    // memory budget, which one of them could use up.
     const isSmall = this.inFlight < smallCountMax && toLiveBytes(event.value, smallBytes, true) <= smallBytes;
     return isSmall ? undefined : this.#late.findRefusal(this.#toWork(event));
   }
@@ -149,6 +154,7 @@ export class Responder {
     } finally {
       run.onAbandoned = undefined;
       run.isHandled = true;
+      // Release the memory charge of an abandoned handler only after its iterable has closed.
       if (release !== undefined) void Promise.resolve(run.closing).then(release);
       if (this.#streams.size > 0) this.#streams.delete(run);
       this.inFlight -= 1;
@@ -161,6 +167,7 @@ export class Responder {
     const context = new HandlerContext(run.cancelled);
     if (this.#contexts === undefined) return this.#handler(event, context);
     const handle = (): unknown => this.#handler(event, context);
+    // A built-in handler may serve many requests together, so it runs outside any request context.
     if (this.options.isBuiltIn === true) return this.#contexts.leave(handle);
     const { clock } = this.#host;
     const deadlineAt = clock.now() + timeoutMs;
@@ -341,7 +348,7 @@ class HandlerRun implements ResponseSource, SourceSink, OpenStream {
 
 /**
  * Converts an error of the handler for the requester. A `ClusterError` keeps its code, and any other error becomes
- * `remote`. Both are marked with `ran`.
+ * `remote`. Both get `ran: true`, which tells the requester that the handler was executed.
  */
 function toRemote(error: unknown): ClusterError {
   if (!(error instanceof ClusterError)) {

@@ -20,8 +20,10 @@ export class SourceCapacity {
     this.#outlet = outlet;
   }
 
+  /** Checks whether the next event on the topic may be published now. */
   has(topic: string): boolean {
     const found = this.#delivery.find(topic);
+    // The local recipients of an event from this node: `plain` lists the subscriptions outside groups.
     const { plain, groups } = found.match.own;
     if (plain.some(isFull)) return false;
     const route = this.#outlet?.find(found.topic);
@@ -60,6 +62,7 @@ export class SourceCapacity {
   whenSubscribed(run: () => void): void {
     const once = callOnce(run);
     this.#subscriberWaiters.push(once);
+    // The outlet also calls these listeners when the subscriptions of a peer change.
     this.#outlet?.whenCapacity(once);
   }
 

@@ -26,7 +26,10 @@ export class SourceReader {
   readonly #sink: SourceSink;
   readonly #source: AsyncIterable<unknown>;
   #iterator: AsyncIterator<unknown> | undefined;
-  /** Set by `close`; resolves when the source has closed. A generator first runs on to its next value. */
+  /**
+   * Set by `close`; resolves when the source has closed. A running generator closes only after it has produced its next
+   * value.
+   */
   closing: Promise<unknown> | undefined;
   #isOver = false;
   /** Number of values read since the reader last yielded to the event loop. */

@@ -18,6 +18,7 @@ import type { HandlerMeter } from './handler-meter.js';
 export class SubscriberState {
   dropped = 0;
   failed = 0;
+  /** Increases with each update of the subscription's filter. */
   revision = 0;
   /**
    * True while the node is stopping, so that the events of the group go to members on other nodes, if there are any.
@@ -81,7 +82,10 @@ export interface QueuedEvent {
   readonly revision: number;
   /** Arrival time. Set only with `measureEvery`. */
   readonly arrivedAt: MonotonicMs | undefined;
-  /** The event may start only when this barrier, of the previous priority, is open. */
+  /**
+   * A *barrier* is a countdown latch. This one opens when the handlers of the previous priority are done, and the event
+   * may start only then.
+   */
   readonly before: Barrier | undefined;
   /** The barrier through which the publisher, or the next priority, waits for this event to be handled. */
   readonly done: Barrier | undefined;

@@ -91,8 +91,9 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /**
-   * True if the subscription has no group, and gets every matching event from this node and from the channel that it
-   * shares with other subscriptions. That excludes `only` and `overflow: 'block'`.
+   * True if the subscription has no group, gets the events of both this node (`local`) and others (`broker`), and needs
+   * no special routing. That excludes `only`, which restricts a topic segment to a set of values, and `overflow:
+   * 'block'`, which needs a dedicated channel (*lane*) from each peer.
    */
   get isPlain(): boolean {
     const { local, broker, group } = this.options;
@@ -155,8 +156,9 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /**
-   * Number of events that the subscription could accept now without dropping one. It excludes the queue slots that are
-   * reserved for events in transit from other nodes.
+   * Number of events that the subscription could accept now without dropping one. It includes the extra queue slots for
+   * dedicated lanes (`laneCapacity`), and excludes the slots that are `reserved` for events in transit from other
+   * nodes.
    */
   get capacity(): number {
     const { concurrencyMax, queueMax } = this.options;
@@ -266,8 +268,9 @@ export class Subscriber implements SubscriptionStats {
     }
     const { state } = this;
     state.running += 1;
-    // Only a native promise can be shared: `#await` wraps that of a subclass, so its first event would finish after the
-    // others.
+    // A handler may return the same promise for many events, as that of a stream does for one write. These events then
+    // share one callback. Only a native promise can be shared: `#await` wraps that of a subclass, so its first event
+    // would finish after the others.
     if (result === state.lastResult && isNativePromise(result)) {
       const sharing = (state.sharedResult ??= this.#share(result));
       sharing.topics.push(event.topic);
@@ -333,8 +336,8 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /**
-   * Stops sharing the last promise. Its first event finishes before the others, so no event can join them while they
-   * finish.
+   * Stops sharing the last promise. The callback of the first event that returned it runs before the shared callback
+   * and calls this, so no new event can join the shared list while that list is being finished.
    */
   #clearLastResult(): void {
     const { state } = this;
@@ -349,6 +352,7 @@ export class Subscriber implements SubscriptionStats {
 
   #runWatched(event: BusEvent, isAwaited: boolean): unknown {
     const { tracing } = this.#host;
+    // The internal option `awaited` is an alternative handler for events whose result somebody waits for.
     const handler = (isAwaited ? this.options.awaited : undefined) ?? this.#handler;
     if (tracing === undefined) return handler(event);
     return traceHandler(tracing, { kind: 'consumer', id: this.id, filter: this.#filter }, event, handler);
@@ -372,6 +376,7 @@ export class Subscriber implements SubscriptionStats {
   #fail(topic: string, error: unknown, done: Barrier | undefined): void {
     this.state.failed += 1;
     if (this.options.reportsFailures !== true) this.#reportError('handler', error, topic);
+    // `refuse` reports a failure that a retry of the same event cannot fix.
     if (isBadMessage(error)) done?.refuse();
     else done?.settle(false);
   }
@@ -439,6 +444,7 @@ export class Subscriber implements SubscriptionStats {
     }
   }
 
+  /** True if a queued event has expired, or no longer matches after an update of the filter. */
   #isStale(waiting: QueuedEvent): boolean {
     if (waiting.expiresAt !== undefined && this.#host.clock.now() > waiting.expiresAt) return true;
     return waiting.revision !== this.revision && !this.filter.accepts(waiting.event.topic);

@@ -22,8 +22,8 @@ export interface SubscriptionFilter {
   /** The patterns that match a topic. */
   matching(topic: string): readonly string[];
   /**
-   * Checks whether the subscription gets a topic. The index calls this when `only` is set, and the queue after an
-   * update.
+   * Checks whether the subscription gets a topic. Routing calls this when `only` is set, and the subscription calls it
+   * for queued events after its patterns were updated.
    */
   accepts(topic: string): boolean;
 }
@@ -97,6 +97,7 @@ class MultiPatternFilter implements SubscriptionFilter {
     this.patterns = patterns;
     this.only = only;
     this.hasCaptures = this.patterns.some((pattern) => pattern.captures.length > 0);
+    // `captureIndexOf` throws unless the pattern captures the segment that `only` names.
     if (only !== undefined) for (const pattern of this.patterns) captureIndexOf(pattern, only.capture);
   }
 
@@ -118,8 +119,9 @@ class MultiPatternFilter implements SubscriptionFilter {
 }
 
 /**
- * A pattern with captures already has its segments, so its string is not parsed again for each event. `matchesSegments`
- * would be slow for `**`.
+ * Matches a pattern against the segments of a topic. A pattern with captures is already split into segments, so those
+ * are compared directly instead of parsing its string for each event. Patterns with `**` always use the string matcher,
+ * because `matchesSegments` is slow for them.
  */
 function matches(pattern: TopicPattern, topic: readonly string[]): boolean {
   const isSplit = pattern.captures.length > 0 && !pattern.segments.includes('**');

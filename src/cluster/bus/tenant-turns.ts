@@ -10,8 +10,8 @@ import { perClock } from '../../base/time/per-clock.js';
 import { endTurnWith } from '../../base/time/slices.js';
 
 /**
- * Maximum deliveries of one tenant per turn of the event loop. Each takes up to 20 µs, and turns must stay short
- * because one registry commit waits for several.
+ * Maximum deliveries of one tenant per turn of the event loop. Each takes up to 20 µs. Turns must stay short, because
+ * one write to the cluster's registry takes several of them.
  */
 export const turnDeliveriesMax = 250;
 
@@ -37,14 +37,16 @@ export const acknowledgedDeliveryWeight = 10;
 const timedWeight = 5;
 
 /**
- * Maximum time for which an unresponsive node, or a rule that gets no steps, blocks the senders. They then get another
- * turn.
+ * Maximum time for which an unresponsive node, or a rule that has used up its quota, blocks a tenant's senders. They
+ * then get another turn.
  */
 const waitMsMax = 1000;
 
 /**
- * Why the senders of a tenant wait: its rules are waiting for `steps`, its deliveries are waiting for responses
- * (`answers`), or it uses up its time `slices`.
+ * Why the senders of a tenant wait:
+ * - `steps`: `holdSenders` is in effect, because its rules have used up their quota of steps.
+ * - `answers`: too many of its deliveries are unacknowledged.
+ * - `slices`: it uses up its time slice in each turn.
  */
 export type WaitCause = 'steps' | 'answers' | 'slices';
 
@@ -105,6 +107,7 @@ export class TenantTurns {
     this.#clock = clock;
   }
 
+  /** Charges deliveries to the tenant's slice of this turn. */
   count(tenant: string, deliveries: number): void {
     if (this.#slices.size === 0) endTurnWith(this.#clock, this.#renew);
     const slice = this.#slices.get(tenant);
@@ -247,6 +250,7 @@ export class TenantTurns {
   }
 
   readonly #renew = (): void => {
+    // The oldest slice tells how long this turn has been running.
     const [{ sinceMs } = { sinceMs: Infinity }] = this.#slices.values();
     // If this turn is already long, postpone the new time slices to the next one.
     this.#hasSkipped = !this.#hasSkipped && this.#clock.now() - sinceMs >= 1.5 * tenantSliceMs;
@@ -264,6 +268,7 @@ export class TenantTurns {
     if (this.#isWorkFirst) this.#runQueuedWork();
     this.#runSenders();
     this.#runQueuedWork();
+    // Block the senders of tenants whose holds were overdue or are new; they have just had their turn.
     for (const [tenant, holds] of this.#holds) if (holds.count > 0) this.#holdBack(tenant, holds);
   };
 

@@ -49,12 +49,15 @@ export type StreamKind = 'rpc' | 'bus' | 'table' | 'swim' | 'placement' | 'mqtt'
 export type LinkRole = 'peer' | 'guest' | 'stock';
 
 /**
- * Prefix of a capability that describes one node. Unlike other capabilities, it applies even if the other side does not
- * have it.
+ * Prefix of a *trait*: a capability that describes one node. Unlike other capabilities, it applies even if the other
+ * side does not have it.
  */
 export const traitPrefix = 'has:';
 
-/** Prefix of the capability with which a node announces its label in the handshake. */
+/**
+ * Prefix of the capability with which a node announces its label in the handshake. Nodes gossip only with those that
+ * have the same label.
+ */
 export const labelCapability: string = `${traitPrefix}label:`;
 
 /** The other side of a link, as authenticated by the handshake. */

@@ -9,8 +9,9 @@ import type { LinkHub } from './link-hub.js';
 import type { RsocketLink } from './rsocket-link.js';
 
 /**
- * How one dial ended. `'welcome'` means that the handshake has succeeded. The link is not up yet: the owner decides
- * what to do with it.
+ * How one dial ended. `'welcome'` means that the handshake has succeeded. The link is not up yet: the caller decides
+ * whether to use it. `'refused'` means that the handshake failed, and `'unreachable'` that no connection was
+ * established.
  */
 export type DialOutcome =
   | { readonly kind: 'welcome'; readonly link: RsocketLink; readonly peer: LinkPeer }
@@ -23,6 +24,7 @@ export type DialOutcome =
  */
 export class Dial {
   readonly #deps: DialDeps;
+  /** The purpose of the connection and the name that the other node must have. */
   readonly #intent: HelloIntent;
   readonly #done: (outcome: DialOutcome) => void;
   #link: RsocketLink | undefined;
@@ -105,6 +107,7 @@ export function toAddress(text: string): Address | undefined {
 }
 
 function toDialFailure(error: unknown): DialFailure {
+  // The transport sets `details` to `refused` for a closed port, and to `silent` for a timeout.
   const details = error instanceof ClusterError ? error.details : undefined;
   return details === 'refused' || details === 'silent' ? details : 'failed';
 }

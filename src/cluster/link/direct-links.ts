@@ -39,11 +39,13 @@ export class DirectLinks {
     const via = name === undefined ? undefined : this.#findRelay(name);
     const deps = name === undefined || via === undefined ? this.#deps : dialThrough(this.#deps, via, name);
     return new Promise((resolve, reject) => {
+      // An `exchange` connection does not replace the regular link. The empty `wanted` accepts a node of any name.
       const dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: '' }, (outcome) => {
         this.#dials.delete(stop);
         if (outcome.kind === 'welcome') {
           this.#names.set(address, outcome.peer.name);
           if (via !== undefined) this.#relayed.add(outcome.link);
+          // `false` keeps the connection private: it does not become the peer's regular link.
           hub.bringUp(outcome.link, outcome.peer, false);
           resolve(outcome.link);
         } else reject(toError(address, outcome));
@@ -81,8 +83,9 @@ export class DirectLinks {
 
 function toError(address: string, outcome: Exclude<DialOutcome, { kind: 'welcome' }>): ClusterError {
   const why = outcome.kind === 'refused' ? outcome.why : outcome.fault;
-  // The dial accepts every name except that of this node.
+  // This dial accepts every name except this node's own, so `wrong-name` means that the other side has that name.
   if (why === 'wrong-name') return new ClusterError('name-taken', `the node at ${address} has the name of this node`);
+  // `held-back` means that this address is locked out after too many wrong keys.
   if (why === 'unauthorized' || why === 'wrong-key' || why === 'held-back') {
     return new ClusterError('unauthorized', `the node at ${address} has another cluster key, or needs one`);
   }

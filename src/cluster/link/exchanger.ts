@@ -52,6 +52,8 @@ export class Exchanger {
       this.#clock.afterTurn(stop);
       return;
     }
+    // An `exchange` connection does not replace the regular link. `wanted` is the name that the other node must have;
+    // empty accepts any.
     const intent = { purpose: 'exchange', insists: false, wanted: request.name ?? '' } as const;
     const dial = new Dial(this.#dialDeps, intent, (outcome) => {
       if (outcome.kind !== 'welcome') {
@@ -59,6 +61,7 @@ export class Exchanger {
         return;
       }
       cleanup = () => outcome.link.close('closed');
+      // `false` keeps the connection private: it does not become the peer's regular link.
       this.#hub.bringUp(outcome.link, outcome.peer, false);
       if (!sendRequest(outcome.link, request, settle)) stop();
     });
@@ -99,5 +102,6 @@ function sendRequest(link: Link, request: ExchangeRequest, done: (response: Uint
   };
   const { kind, data } = request;
   const stream = link.open({ kind, interaction: 'response', metadata: emptyBytes, data, credit: 1 }, sink);
+  // Instead of a stream, `open` returns the reason why it could not open one.
   return typeof stream !== 'string';
 }

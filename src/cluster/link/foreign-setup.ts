@@ -16,6 +16,7 @@ import type { GuessLimit } from '../access/guess-limit.js';
  */
 export class ForeignSetup {
   readonly #options: LinkOptions;
+  /** Rate-limits failed logins, so that secrets cannot be guessed. */
   readonly #guesses: GuessLimit;
   readonly #owner: ForeignSetupOwner;
   /**
@@ -51,6 +52,10 @@ export class ForeignSetup {
     return 'wait';
   }
 
+  /**
+   * Runs the `authenticate` hook under the limit on failed logins. Resolves with `undefined` if the hook rejects the
+   * client, or if the client is locked out (`held`).
+   */
   #callAuthenticate(link: RsocketLink, client: RsocketClient): Promise<ForeignLogin | undefined> {
     const { authenticate } = this.#options;
     const { remote, metadata, data } = client;
@@ -78,6 +83,7 @@ export class ForeignSetup {
     if (refusal !== undefined) return this.#reject(link, refusal);
     const { remote } = link.connection;
     link.engine.metadataForm = 'composite';
+    // A foreign client has no scalebus handshake, so its epoch and wire version are 0.
     const known = {
       ...login,
       epoch: 0,
@@ -88,6 +94,7 @@ export class ForeignSetup {
     } as const;
     this.#owner.bringUp(link, { ...known, dataType });
     link.acceptSetup();
+    // `watch` calls back when the login expires or is revoked.
     const unwatch = watch?.(() => link.close('closed', 'the login has ended'));
     if (unwatch !== undefined) this.#releaseAtEnd(link, unwatch);
   }
@@ -130,6 +137,10 @@ function toLinkName(account: string, { id }: RsocketLink): string {
   return `${account} #${id}`;
 }
 
+/**
+ * Reads the result of the `authenticate` hook: a name, or an object with an `account`. Anything else rejects the
+ * client.
+ */
 function findLogin(result: unknown, link: RsocketLink): ForeignLogin | undefined {
   if (typeof result === 'string') return result === '' ? undefined : { name: result };
   const account = readField(result, 'account');

@@ -30,8 +30,8 @@ export class FrameIntake implements ClientWork {
   #chunks: Uint8Array[] = [];
   /**
    * How frames are passed on:
-   * - `hello`: one by one, because each may end the handshake.
-   * - `held`: not at all. The owner limits how many bytes are buffered.
+   * - `hello`: during the handshake, one by one, because each may end it.
+   * - `held`: not at all, while a login is checked. The owner limits how many bytes are buffered.
    * - `throttled`: within the budget of the `ClientScheduler`.
    */
   #state: 'hello' | 'held' | 'throttled' = 'hello';
@@ -74,6 +74,7 @@ export class FrameIntake implements ClientWork {
     this.#login = login;
   }
 
+  /** Hands the buffered bytes to the scheduler, and pauses the socket if some of them must wait. */
   proceed(): void {
     if (this.#state !== 'throttled' || this.isDone) return;
     if (!this.#isWaiting) this.#scheduler.run(this.#login, this);

@@ -34,16 +34,20 @@ export interface GuestLinksDeps {
 
 /**
  * Implements `Links`, the connections to nodes, for a *guest*: a process that connects to a cluster without becoming a
- * member, such as the command line or an edge. It dials nodes and accepts no connections.
+ * member, such as the command line or an *edge*, a node at another site that logs in with an account. It dials nodes
+ * and accepts no connections. The `LinkHub` tracks the connections, and *hello* is the handshake that authenticates
+ * one.
  */
 export class GuestLinks implements Links {
   readonly self: NodeId;
+  /** Dials private connections that belong to one module. */
   readonly direct: DirectLinks;
   readonly #account: string | undefined;
   readonly #options: LinkOptions;
   readonly #hub: LinkHub;
   readonly #dialDeps: DialDeps;
   readonly #exchanger: Exchanger;
+  /** Lets `stop` wait for open streams. It checks again whenever a connection makes progress (`onMoved`) or ends. */
   readonly #drain: StreamDrain;
   /** The cancel function of each dial in progress. */
   readonly #dials = new Set<() => void>();
@@ -85,6 +89,8 @@ export class GuestLinks implements Links {
         reject(stoppedError());
       };
       this.#dials.add(stop);
+      // `insists` makes the node prefer this connection to an existing one. The empty `wanted` accepts a node of any
+      // name.
       const dial = new Dial(this.#dialDeps, { purpose, insists: true, wanted: '' }, (outcome) => {
         this.#dials.delete(stop);
         if (outcome.kind === 'welcome') {
@@ -113,6 +119,7 @@ export class GuestLinks implements Links {
     link.engine.metadataForm = 'composite';
     this.#hub.bringUp(
       link,
+      // The role `stock` stands for any RSocket peer other than scalebus. It has no epoch or wire version.
       { name: address, epoch: 0, role: 'stock', address, wireVersion: 0, capabilities: new Set() },
       true,
     );

@@ -33,6 +33,7 @@ export interface AuthenticatedHello {
 export interface HelloAcceptorDeps extends HelloDeps {
   /** Throttles addresses and accounts that have sent too many wrong keys. */
   readonly guesses: GuessLimit;
+  /** Logs link errors that an operator must fix. */
   readonly faults: LinkErrorLog;
   /** The address that the connection comes from. */
   readonly remote: string;
@@ -75,6 +76,8 @@ export class HelloAcceptor {
 
   #onHello(stream: Stream, bytes: Uint8Array, message: HelloMessage): void {
     const { self, secrets, options, faults, remote } = this.#deps;
+    // `dialerFirst` is false for an older release, which expects this side's proof with the challenge, before it has
+    // proved its own key.
     const { dialerFirst } = message;
     if (!dialerFirst && options.refusesOldHello) {
       faults.report('old-handshake', remoteToHost(remote), { name: message.name });
@@ -89,6 +92,7 @@ export class HelloAcceptor {
       refuseHello(stream, 'other-cluster');
       return;
     }
+    // `wanted` is the name that the dialer expects this node to have; empty accepts any.
     if (message.wanted !== '' && message.wanted !== self.name) {
       refuseHello(stream, 'wrong-name');
       return;
@@ -110,6 +114,7 @@ export class HelloAcceptor {
     const login = this.#toLogin(message);
     // Each connection gets only one attempt.
     this.#state = 'over';
+    // The refusal `held-back` tells the dialer that it is locked out after too many wrong keys.
     if (!guesses.allows(login)) {
       refuseHello(stream, 'held-back');
       return;
@@ -151,8 +156,9 @@ export class HelloAcceptor {
   }
 
   /**
-   * Describes the attempt for the limit on wrong keys. Edges are counted separately, so that one whose account is
-   * missing does not lock out the nodes and commands at its address.
+   * Describes the attempt for the limit on wrong keys. *Edges*, the nodes at other sites that connect as guests with an
+   * account name, are counted separately. One whose account is missing then does not lock out the nodes and
+   * command-line clients at its address.
    */
   #toLogin(message: HelloMessage): LoginAttempt {
     const isNamedGuest = message.role === 'guest' && !message.name.startsWith(guestNamePrefix);
@@ -176,6 +182,10 @@ function refuseHello(stream: Stream, why: HelloRefusal): void {
  */
 export const accountNodeCapability = 'node:';
 
+/**
+ * Returns the link name for a guest with an account: `account/node` if it announces a node name, otherwise the account
+ * name.
+ */
 function nameAccountLink({ name, capabilities }: HelloMessage): string {
   const node = capabilities.find((one) => one.startsWith(accountNodeCapability))?.slice(accountNodeCapability.length);
   return node === undefined || node === name || !isNodeName(node) ? name : `${name}/${node}`;

@@ -67,11 +67,14 @@ export type HelloRefusal =
   | 'incompatible'
   /** One side belongs to a cluster restored from a backup, and the other does not belong to that cluster. */
   | 'other-cluster'
+  // The two nodes already have a link, which wins the tie-break.
   | 'duplicate'
+  // One side has an outdated epoch.
   | 'stale'
   | 'name-taken'
   | 'wrong-name'
   | 'full'
+  // The other side is stopping.
   | 'leaving'
   | 'malformed'
   /** The other side is not a scalebus node. */
@@ -202,6 +205,8 @@ export class HelloDialer {
     const { end } = this.#link;
     if (reason === 'silent' || reason === 'reset') return reason;
     if (end === undefined) return 'no-node';
+    // `end` describes the ERROR frame that ended the connection. Codes below `connectionError` reject the SETUP frame,
+    // which only a server that is not a node does.
     return end.by === 'self' || end.code < connectionErrorCodes.connectionError ? 'no-node' : 'closed';
   }
 
@@ -252,8 +257,9 @@ export function commonVersion(message: HelloMessage, own: WireVersions): number 
 }
 
 /**
- * True if two members belong to different clusters because of a restore. A restored cluster has the names and keys of
- * the original. Its label keeps gossip apart, but voters and static member lists dial by address.
+ * True if two members belong to different clusters because one was restored from a backup. A restored cluster has the
+ * node names and keys of the original, and differs only in its *label*. Gossip already checks the label, but registry
+ * voters and static member lists dial by address, so the handshake checks it too.
  */
 export function isOtherCluster(message: HelloMessage, self: Introduction, options: LinkOptions): boolean {
   const [theirs, ours] = [message, options].map(({ capabilities }) =>

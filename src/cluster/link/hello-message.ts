@@ -51,7 +51,10 @@ export interface HelloMessage {
 
 export type HelloKind = 'hello' | 'challenge' | 'proof' | 'welcome' | 'question';
 
-/** Returns the bytes of a hello, or of a challenge without its proof. */
+/**
+ * Returns the bytes of a hello, or of a challenge without its proof. The numbers are the field tags, which `toMessage`
+ * reads. A flag is true if its empty field is present.
+ */
 export function encodeHello(kind: 'hello' | 'challenge', message: HelloMessage): Uint8Array {
   const writer = begin(kind);
   field(writer, 1, textToBytes(message.name));
@@ -80,6 +83,7 @@ export function withProof(message: Uint8Array, proof: Uint8Array): Uint8Array {
 /** Splits a message into the proof and the bytes before it; `undefined` if the last field is not a proof. */
 export function splitProof(bytes: Uint8Array): { readonly body: Uint8Array; readonly proof: Uint8Array } | undefined {
   const at = bytes.length - proofFieldBytes;
+  // A proof field is its tag (11), one length byte, and the proof.
   if (at < 2 || bytes[at] !== 11 || bytes[at + 1] !== proofBytes) return undefined;
   return { body: bytes.subarray(0, at), proof: bytes.subarray(at + 2) };
 }
@@ -171,6 +175,7 @@ function readFields(reader: ByteReader): HelloMessage | undefined {
     const tag = reader.u8();
     const value = reader.block(fieldBytesMax);
     if (!reader.ok) return undefined;
+    // Tag 7, a capability, is the only field that may repeat.
     if (tag === 7 && capabilities.length < capabilitiesMax) capabilities.push(bytesToText(value));
     else fields.set(tag, value);
   }

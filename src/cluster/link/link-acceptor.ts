@@ -23,7 +23,9 @@ export interface LinkAcceptorDeps extends UnauthenticatedLimitDeps {
   readonly membership: Membership;
   readonly hub: LinkHub;
   readonly hello: HelloDeps;
+  /** Logs link errors that an operator must fix. */
   readonly faults: LinkErrorLog;
+  /** Rate-limits wrong keys and passwords. */
   readonly guesses: GuessLimit;
 }
 
@@ -80,6 +82,7 @@ export class LinkAcceptor {
       hub.metrics.count(why === 'late' ? 'hello-timeout' : 'refused-full');
       link.close('silent');
     };
+    // At the limit, `makeSpace` may drop another unauthenticated connection in favour of this one.
     const hasCapacity = !this.#owner.isLeaving() && (!this.#isFull() || this.#unauthenticatedLimit.makeSpace(remote));
     const unauthenticated = hasCapacity ? this.#unauthenticatedLimit.enter({ remote, drop }) : undefined;
     if (unauthenticated === undefined) {
@@ -130,8 +133,8 @@ export class LinkAcceptor {
     const { faults } = this.#deps;
     // No certificate can contain the random name of a guest. TLS has already verified the issuer.
     const isAnonymous = message.role === 'guest' && peer.account === undefined && peer.name.startsWith(guestNamePrefix);
-    // The link of an edge may be named `account/node`, and all nodes of that edge may share the certificate of their
-    // account.
+    // An *edge* is a node or cluster at another site that connects with an account. Its link may be named
+    // `account/node`, and all its nodes may share the certificate of their account.
     const names = [peer.name, peer.account ?? peer.name];
     if (!isAnonymous && !names.some((name) => isCertifiedAs(link, name, this.#options))) {
       faults.report('wrong-certificate', peer.name, { certificate: link.connection.certificate?.names });
@@ -165,6 +168,8 @@ export class LinkAcceptor {
   #decideHello(link: RsocketLink, hello: AuthenticatedHello): void {
     const { peer, message } = hello;
     const { self, epochs } = this.#deps.hello;
+    // An *epoch* is higher with each start of a node. If the peer remembers a higher one for this node's name, the
+    // clock was set back: raise the epoch, and let the peer dial again.
     if (epochs !== undefined && message.lastEpoch > self.epoch) {
       epochs.learn(message.lastEpoch);
       hello.refuse('stale');
@@ -188,7 +193,8 @@ export class LinkAcceptor {
   }
 
   /**
-   * Defers the decision until this node's own dial ends, but for at most half of the other side's handshake timeout.
+   * Handles the verdict `hold`, given when both nodes dial each other. Defers the decision until this node's own dial
+   * ends, but for at most half of the other side's handshake timeout.
    */
   #deferHello(link: RsocketLink, hello: AuthenticatedHello): void {
     const { clock } = this.#deps;

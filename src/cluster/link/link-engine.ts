@@ -25,12 +25,15 @@ export interface LinkEngine {
   /** Lifts the restrictions for an unauthenticated peer, and enables the extensions that both sides support. */
   trust(capabilities?: ReadonlySet<string>, payloadMaxBytes?: number): void;
   receive(now: MonotonicMs, bytes: Uint8Array): void;
-  /** Opens a stream. `tag` is a byte that is sent before the metadata, or -1 for none. */
+  /**
+   * Opens a stream. `tag` is a byte that is sent before the metadata and names the kind of stream, such as `rpc` or
+   * `bus`, or -1 for none. Returns `'down'` or `'full'` if nothing was sent.
+   */
   open(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full';
   refuseRequests(): void;
   /** Returns the number of open streams of both sides with this tag. */
   countOf(tag: number): number;
-  /** Sets the tag of a stream that the peer opened. */
+  /** Sets the tag of a stream that the peer opened, so that `countOf` includes it. */
   mark(stream: IncomingStream, tag: number): void;
   flush(now: MonotonicMs): void;
   /** Called when the send buffer of the connection is empty again. */

@@ -109,6 +109,7 @@ export class LinkHub implements LinkOwner {
       scheduler: this.#scheduler,
       unread: this.#deps.unread,
       options: this.#options,
+      // Derived from the node's name, so that the keep-alives of different nodes do not coincide.
       tickPhaseMs: hashText(this.self.name) % this.#options.keepAliveMs,
       createEngine: this.#deps.createEngine ?? createOwnEngine,
     });
@@ -123,8 +124,9 @@ export class LinkHub implements LinkOwner {
    */
   bringUp(link: RsocketLink, peer: LinkPeer, isNamed: boolean): void {
     link.bringUp(peer);
-    // Unnamed links between peers carry the registry. If its heartbeats waited behind the data of all peers, an
-    // overload would cost each node its registry session.
+    // Private links between members carry the traffic of the registry, the cluster's consistent store. Give them
+    // reserved read time: if its heartbeats waited behind the data of all peers, an overload would cost each node its
+    // registry session.
     if (!isNamed && peer.role === 'peer') link.connection.reserveReadTime?.();
     if (!isNamed) return;
     this.#byName.set(peer.name, link);
@@ -168,6 +170,7 @@ export class LinkHub implements LinkOwner {
   }
 
   onRequest(link: RsocketLink, stream: IncomingStream): StreamSink {
+    // Clients other than scalebus send composite metadata without a kind byte, and can only make calls.
     if (stream.metadataForm === 'composite') return this.#accept(link, stream, kindBytes.rpc);
     const view = stream.payload;
     const byte = view.metadataLength > 0 ? view.bytes[view.metadataStart] : undefined;

@@ -79,6 +79,7 @@ export class LinkManager implements Links {
   /** Dials private connections that belong to one module, beside the shared links. */
   readonly direct: DirectLinks;
   readonly watch: LinkWatch;
+  /** Logs link errors that an operator must fix. */
   readonly faults: LinkErrorLog;
   readonly #deps: LinkManagerDeps;
   readonly #options: LinkOptions;
@@ -344,6 +345,7 @@ export class LinkManager implements Links {
     if (this.#hub.findLink(target.name) === undefined && !this.#isLeaving) dialer?.dialWhenDue();
   }
 
+  /** Handles a dial that the member's port refused. After a bare FIN, that proves that its process has exited. */
   #onPortClosed(target: DialTarget): void {
     const peer = this.#hungUp.get(target.name);
     this.#hungUp.delete(target.name);
@@ -369,8 +371,8 @@ export class LinkManager implements Links {
       return;
     }
     this.#deps.logger.info('hello refused', { node: name, address, why });
-    // A node whose clock was set back is refused only once and then raises its epoch, so lasting refusals mean a
-    // duplicate name.
+    // `stale` means that the peer remembers a higher epoch for this node's name. A node whose clock was set back is
+    // refused only once and then raises its epoch, so lasting refusals mean a duplicate name.
     const failingMs = this.#dialers.get(name)?.failingMs ?? 0;
     if (why === 'stale' && failingMs >= unreachableMs) this.faults.report('same-name', name, { address });
     if (why === 'no-node' || why === 'silent' || why === 'reset') this.#onUnreachable({ name, address }, why);
@@ -446,6 +448,10 @@ export class LinkManager implements Links {
     return !this.watch.isRelayed(peer.name) && findAddress(connection.remote)?.host === findAddress(peer.address)?.host;
   }
 
+  /**
+   * Reports an observation about a member to the failure detector; `heard` means that data arrived `agoMs` ago. An
+   * empty name means that the handshake had not finished.
+   */
   #report(node: LinkPeer | DialTarget, kind: LinkEvidence['kind'], agoMs = 0): void {
     if (node.name === '' || ('role' in node && node.role !== 'peer')) return;
     this.#deps.membership.report({ node: { name: node.name, epoch: node.epoch }, address: node.address, kind, agoMs });

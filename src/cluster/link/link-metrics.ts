@@ -17,7 +17,10 @@ const linkMetrics = {
   droppedFrames: declareCounter<'cause'>('scalebus_link_dropped_frames_total', 'Frames without effect, by cause'),
 };
 
-/** Counters of links. Each engine counts its frames itself; `collect` adds their growth to the metrics once in each keep-alive period. */
+/**
+ * Records the metrics of links, the RSocket connections of a node. Each connection's protocol engine counts its dropped
+ * frames itself; `collect` adds their growth to the metrics once in each keep-alive period.
+ */
 export class LinkMetrics {
   readonly #metrics: Metrics;
   readonly #events = new Map<string, Counter>();
@@ -72,6 +75,7 @@ export type LinkCount =
   | 'accepted'
   | 'refused-full'
   | 'refused-hello'
+  // An RSocket client that is not a scalebus program was refused.
   | 'refused-stock'
   | 'hello-timeout'
   | 'duplicate'
@@ -79,6 +83,7 @@ export type LinkCount =
   | 'relayed'
   | 'relay-opened'
   | 'relay-refused'
+  // A single request to a node, which may use a short-lived connection, got its response.
   | 'exchange'
   | 'exchange-failed';
 

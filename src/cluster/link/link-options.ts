@@ -49,7 +49,10 @@ export interface LinkOptions {
   readonly watchMs: number;
   /** Time that a replaced link has to finish its calls. @defaultValue 10000 */
   readonly replacedDrainMs: number;
-  /** Maximum concurrent exchanges over short-lived connections. Further ones fail immediately. @defaultValue 64 */
+  /**
+   * Maximum number of concurrent single requests (*exchanges*) to nodes without a link, which each need a short-lived
+   * connection. Further ones fail immediately. @defaultValue 64
+   */
   readonly exchangesMax: number;
   /**
    * The cluster keys, newest first. This node authenticates with the first and accepts any. @defaultValue []: no key

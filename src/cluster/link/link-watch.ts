@@ -160,6 +160,7 @@ export class LinkWatch {
   refused(name: string): void {
     const route = this.#routes.get(name);
     const { hub } = this.#deps.dial;
+    // `isWinner` is true for the node with the smaller name, which dials first.
     if (route === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
     // There is no hurry for a member that has been unreachable for some time, or whose epoch is 0 because it has never
     // been reached.
@@ -185,6 +186,7 @@ export class LinkWatch {
   #scheduleChecks(): void {
     const { clock, hello } = this.#deps.dial;
     if (this.#cancelChecks !== undefined || !this.#isNeeded) return;
+    // `onGrid` repeats the callback at multiples of the interval.
     this.#cancelChecks = onGrid(clock, hello.options.watchMs, () => {
       for (const [name, route] of this.#routes) this.#measure(name, route);
       for (const [name, route] of this.#routes) this.#decide(name, route);
@@ -203,6 +205,8 @@ export class LinkWatch {
     const members = isUnresponsive
       ? [...this.#routes.keys()].flatMap((name) => this.#findMember(name) ?? [])
       : undefined;
+    // `isHeard` means that some link has received data, and `unanswering` lists all members if none has responded to
+    // its KEEPALIVE.
     this.#linkless.onCheck({ isHeard: quietChecks === 0, isSilent: quietChecks >= silentChecks, unanswering: members });
   }
 
@@ -290,13 +294,14 @@ export class LinkWatch {
   }
 
   /**
-   * Reports a silent link to the membership, if another link works. Gossip probes are slow when two members fail
-   * together: each is chosen to probe the other indirectly, and the prober then lowers its own health.
+   * Reports a silent link to the membership, if another link works. Gossip alone is slow to detect two members that
+   * fail together: one is asked to probe the other indirectly and does not respond, so the prober doubts its own health
+   * and lengthens its timeouts.
    */
   #reportSilent(peer: LinkPeer, quietChecks: number): void {
-    // Report a member that has refuted the suspicion only once more. That second report is for a member that has lost
-    // all its links: it still refutes the first suspicion, because it only starts to ignore gossip with the second
-    // datagram.
+    // After the first two reports, keep reporting only while the member is suspect, because it has otherwise refuted
+    // the suspicion. The second report is needed for a member that has lost all its links: it still refutes the first
+    // suspicion, because it only starts to ignore gossip with the second datagram.
     if (quietChecks > reportChecks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
     if (this.#hasHealthyLink) this.#report(peer, 'silent');
   }
@@ -349,6 +354,7 @@ export class LinkWatch {
       if (!link.up) return;
       if (isOldSilent) old?.close('silent');
       this.#setRoute(name, route, link, via?.peer.name);
+      // Tell the peer which relay carries the new link.
       if (via === undefined || !peer.capabilities.has(relayCapability)) return;
       const notice = { metadata: emptyBytes, data: textToBytes(via.peer.name), credit: 0 };
       link.open({ kind: 'relay', interaction: 'fire-and-forget', ...notice }, ignoringSink);

@@ -5,8 +5,8 @@ import type { Member, Membership } from '../membership/api.js';
 import { Dial, type DialDeps } from './dial.js';
 
 /**
- * Checks after which an outage ends if no datagram has arrived. The node is then fully partitioned, which gossip
- * detects by itself.
+ * Number of periodic checks after which an outage, a period in which no link receives data, ends if no gossip datagram
+ * has arrived either. The node is then fully partitioned, which gossip detects by itself.
  */
 const quietChecksMax = 7;
 /**
@@ -43,10 +43,12 @@ interface Outage {
   readonly unignore: Unlisten;
   /** Checks since the outage began. */
   looks: number;
+  /** True once all links have been quiet for long enough to count as silent. */
   isSilent: boolean;
   /** When the first datagram of a member arrived during this outage. */
   firstGossipAt: MonotonicMs | undefined;
   dial: Dial | undefined;
+  /** True once the warning has been logged. */
   isReported: boolean;
 }
 
@@ -104,6 +106,10 @@ export class LinklessWatch {
     this.#outage = { unignore, looks: 0, ...nothingYet };
   }
 
+  /**
+   * Called for each datagram of a member during an outage. Returns true to drop it, and then tests a connection to that
+   * member.
+   */
   #isIgnored(member: Member): boolean {
     const outage = this.#outage;
     if (outage === undefined || this.#deps.hasNewData()) return false;

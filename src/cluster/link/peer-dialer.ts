@@ -20,6 +20,7 @@ export class PeerDialer {
   #failures = 0;
   #failingSince: MonotonicMs | undefined;
   #linkedAt: MonotonicMs | undefined;
+  /** True if the peer refused the last dial because it believes that a link exists. */
   #wasDuplicate = false;
   #isStopped = false;
 
@@ -37,7 +38,7 @@ export class PeerDialer {
     return this.#failingSince === undefined ? 0 : this.#deps.clock.now() - this.#failingSince;
   }
 
-  /** Sets the address and epoch of the member. */
+  /** Sets the address and the epoch (the number of the current run) of the member. A change resets the backoff. */
   retarget(target: DialTarget): void {
     const isChanged = target.address !== this.#target.address || target.epoch !== this.#target.epoch;
     this.#target = target;
@@ -76,6 +77,7 @@ export class PeerDialer {
 
   stop(): void {
     this.#isStopped = true;
+    // Called only to cancel a scheduled dial.
     this.onLinked();
     this.#dial?.cancel();
     this.#dial = undefined;
@@ -85,6 +87,7 @@ export class PeerDialer {
     const { options } = this.#deps;
     const dial = new Dial(
       this.#deps.dial,
+      // `wanted` is the name that the other side must have.
       { purpose: 'link', insists: this.#wasDuplicate, wanted: this.#target.name },
       (outcome) => this.#onOutcome(outcome),
     );
@@ -107,6 +110,7 @@ export class PeerDialer {
   #waitMs(): number {
     const { options, random, self } = this.#deps;
     const spreadMs = spreadMsPerMember * this.#deps.memberCount();
+    // `isWinner` is true for the node with the smaller name, whose dial wins if both dial.
     const yieldMs = isWinner(self.name, this.#target.name) ? 0 : options.dialYieldMs;
     // Spread the first dial over a short time, so that the nodes of a large starting cluster do not all dial together.
     if (this.#failures === 0) return jitterMs(random, spreadMs + yieldMs, 0.5);

@@ -68,6 +68,7 @@ export class Relay {
     const near = new StreamConnection(clock, stream.link.peer.name);
     near.attach(stream);
     stream.request(windowItems);
+    // `tls.below` dials plain TCP, because TLS runs between the two ends.
     (connections.tls?.below ?? connections).dial(address, { timeoutMs: dialTimeoutMs }).then(
       (far) => this.#join(near, far),
       () => {

@@ -46,7 +46,8 @@ export class RsocketJsConnection implements JsTransport {
   feed(bytes: Uint8Array): void {
     const { deserializeFrame, BufferEncoders } = this.#js.core;
     const frame = deserializeFrame(toNodeBytes(this.#js, bytes), BufferEncoders);
-    // The library's server takes its lifetime from SETUP. The link itself decides when a peer is silent.
+    // The library's server takes its lifetime from SETUP (type 0x01). Make it endless, because the link itself decides
+    // when a peer is silent.
     if (frame.type === 0x01) frame.lifetime = endlessMs;
     this.#receiver?.onNext(frame);
   }
@@ -107,6 +108,7 @@ export function encodeErrorMessage(code: number, message: string): string {
   return `\u0000${code}\u0000${message}`;
 }
 
+/** Reverses `encodeErrorMessage`. A message without a code gets 0x201, APPLICATION_ERROR. */
 function decodeErrorMessage(message: string): { readonly code: number; readonly message: string } {
   const [start, code, ...rest] = message.split('\u0000');
   return start === '' && code !== undefined

@@ -207,6 +207,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
 
   keepAlive(): void {
     if (this.#state !== 'open') return;
+    // The library's frame types are numbers: 0x03 is KEEPALIVE, 0x09 CANCEL and 0x0b ERROR.
     this.#wire.sendOne({ type: 0x03, flags: frame.flagRespond, lastReceivedPosition: 0, streamId: 0 });
   }
 
@@ -304,13 +305,18 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
 
   #onStreamFrame(id: number, type: number, bytes: Uint8Array): void {
     const isLocalStream = (id % 2 === 1) === this.#deps.isClient;
-    // The responder of a channel can cancel, and still send.
+    // Drop the fragments of a stream that the peer has ended. A CANCEL for a stream of this side does not end it,
+    // because the responder of a channel can cancel and still send.
     if (type === frame.typeError || (type === frame.typeCancel && !isLocalStream)) this.#joined.drop(id);
     const taken = this.#joined.take(id, bytes);
     if (taken instanceof Uint8Array) this.#feed(taken);
     else if (taken !== undefined) this.#refuse(id, isLocalStream, taken);
   }
 
+  /**
+   * Rejects a payload: sends CANCEL (0x09) for a stream of this side, or ERROR (0x0b) for one of the peer. If the
+   * library already knows the stream, it is fed an ERROR too, so that it ends it.
+   */
   #refuse(streamId: number, isLocalStream: boolean, { why, type }: RefusedPayload): void {
     if (why === 'too-large') this.counters.oversize += 1;
     else this.#malformed();
@@ -334,6 +340,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
       this.#malformed();
       return;
     }
+    // The 4-byte code is followed by the message, of which at most 256 bytes are read.
     const text = bytesToText(bytes.subarray(frame.headerBytes + 4, frame.headerBytes + 260));
     this.freeze();
     this.#effects.onEnd({ by: 'peer', code: frame.readI32(bytes, frame.headerBytes), text });
@@ -373,6 +380,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
 
   #begin(interaction: Interaction, payload: JsPayload, ends: JsEndpoints): RsocketJsStream {
     const stream = new RsocketJsStream(this, interaction, false);
+    // `down` is the library's subscriber for this side's items, and `up` its subscription to the peer's items.
     stream.down = ends.down;
     stream.up = ends.up;
     stream.sendCredit = ends.credit;
@@ -408,6 +416,8 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
 
   #onEncoded(bytes: Uint8Array): void {
     if (this.#state === 'closed') return;
+    // The frame begins with its 3-byte length, so the stream id is at offset 3 and the type in the upper 6 bits of byte
+    // 7.
     const type = (bytes[7] ?? 0) >>> 2;
     if (type === frame.typeCancel || type === frame.typeError) this.#joined.drop(frame.readI32(bytes, 3));
     this.#pending.push(bytes);

@@ -56,6 +56,10 @@ export function createJsResponder(js: RsocketJs, begin: BeginStream): JsResponde
   };
 }
 
+/**
+ * Serves a channel. Its first item is the request, so the stream begins only after the peer has granted credit and that
+ * item has arrived.
+ */
 function channelOf(js: RsocketJs, begin: BeginStream, payloads: Flowable<JsPayload>): Flowable<JsPayload> {
   return new js.flowable.Flowable<JsPayload>((subscriber) => {
     let stream: RsocketJsStream | undefined;

@@ -187,6 +187,7 @@ export class RsocketJsStream implements Stream, IncomingStream {
       call();
     } catch (error) {
       this.#host.caught(error);
+      // 0x201 is APPLICATION_ERROR.
       if (this.isSending || this.isReceiving) this.fail(0x201, emptyBytes);
     }
   }

@@ -44,6 +44,7 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly #clock: Clock;
   readonly #options: LinkOptions;
   readonly #tickPhaseMs: number;
+  /** The node's shared budget for output that clients have not read yet. */
   readonly #unread: UnreadBytes | undefined;
   /**
    * Tracks the output that an RSocket client or account has not read, and may close the link to free memory. Never set
@@ -185,6 +186,7 @@ export class RsocketLink implements Link, RsocketEffects {
       this.#intake?.throttle(peer.account ?? peer.name);
       if (this.#unread !== undefined) this.#reader = new SlowReader(this.#unread, () => this.#abort());
     } else this.#intake = undefined;
+    // Lift the frame size limit for unauthenticated peers. An account gets its own payload limit.
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
 
@@ -222,6 +224,9 @@ export class RsocketLink implements Link, RsocketEffects {
 
   // Implementation of `RsocketEffects`.
 
+  /**
+   * Schedules a flush. `isLone` means that no second frame is expected in this event loop turn, so it may come sooner.
+   */
   flushSoon(isLone = false): void {
     const clock = this.#clock;
     if (this.#isClient()) clock.afterTurn(this.#flushInTurn);

@@ -35,7 +35,10 @@ export class StreamConnection implements Connection, StreamSink {
   #end: ConnectionEnd | undefined;
   #takenItems = 0;
   #isPaused = false;
-  /** State of the guard's delay, which starts with the first received bytes. */
+  /**
+   * State of the guard's delay: `due` until the first bytes arrive, `running` while they are held back, and then
+   * `over`.
+   */
   #hold: 'due' | 'running' | 'over';
 
   constructor(clock: Clock, remote: string, guard?: DialGuard) {

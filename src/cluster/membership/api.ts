@@ -107,8 +107,8 @@ export interface Membership {
   /** Changes this node's metadata, up to `memberMetadataBytesMax` bytes. Throws `too-large`. */
   updateMetadata(metadata: Uint8Array): void;
   /**
-   * Resolves when this node listens and is a member: a seed responded, or it is the first node. Rejects with
-   * `name-taken`, `join-failed` or `incompatible`; then nothing is left running.
+   * Resolves when this node listens and is a member: a seed (a configured address at which to join) responded, or it is
+   * the first node. Rejects with `name-taken`, `join-failed` or `incompatible`; then nothing is left running.
    */
   start(): Promise<void>;
   /** Announces that this node leaves, and waits until enough members were notified, at most `timeoutMs`. */
@@ -150,7 +150,8 @@ export interface Gossip {
 /** How healthy this node considers itself. */
 export interface MembershipHealth {
   /**
-   * Lifeguard's local health. 0 is healthy; each step makes this node wait one unit longer before it suspects others.
+   * The local health score of Lifeguard, an extension of SWIM. 0 is healthy; each step makes this node wait one unit
+   * longer before it suspects others.
    */
   readonly score: number;
   /** How late the event loop was at its last stall. 0 once it runs on time again. */

@@ -23,6 +23,7 @@ export class ForeignDatagramLog {
 
   /** Logs that a datagram from `address` was rejected. */
   refused(address: string, reason: ForeignReason): void {
+    // `take` returns false if this reason was already logged in the last minute.
     if (!this.#limit.take(reason, this.#clock.now())) return;
     // Labels exist to keep clusters apart, so warn only if this node found no cluster and may have the wrong one.
     if (reason === 'other-label' && !this.#mayBeMislabeled()) this.#logger.info(messages[reason], { address });

@@ -35,15 +35,17 @@ export class Deliverer {
 
   /**
    * Delivers one event. `lossless` is the subscription on whose dedicated lane it arrived, if any. Returns a
-   * `handledCode` for the publisher. If the publisher waits for the handlers (`head.confirm` is 2), it can return a
-   * barrier instead, which opens when they are done.
+   * `handledCode`, the result that is reported to the publisher. If the publisher waits for the handlers
+   * (`head.confirm` is 2), it can return a `Barrier` instead: a countdown latch that opens when they are done.
    */
   deliver(peer: Peer, lossless: Subscriber | undefined, arrived: ReceivedEvent): Barrier | number {
     this.#meter.received.add();
+    // `isGuarded` is true if the application has an `allow` hook.
     if (this.#core.isGuarded && this.#isForbidden(peer, arrived.topic)) return handledCode.failed;
     const recipients = lossless === undefined ? this.#findRecipients(arrived) : undefined;
     const chosen =
       lossless === undefined ? this.#chooseMembers(recipients, arrived) : selectIfAccepting(lossless, arrived);
+    // `receipt.local` is the number of matching subscriptions outside groups.
     const isUnwanted = (recipients === undefined || recipients.receipt.local === 0) && chosen.length === 0;
     if (isUnwanted) return this.#countUnwanted(arrived);
     const event = this.#decode(peer, arrived, lossless !== undefined);
@@ -51,6 +53,7 @@ export class Deliverer {
     const done = arrived.head.confirm === 2 ? new Barrier() : undefined;
     this.#core.delivery.deliver(recipients ?? noRecipients, chosen, event, done);
     if (lossless !== undefined || chosen.length >= arrived.won.length) {
+      // Release the barrier's initial count, so that it only waits for the handlers.
       done?.settle(true);
       return done ?? handledCode.done;
     }
@@ -68,10 +71,12 @@ export class Deliverer {
         : selectIfAccepting(lossless, arrived).length > 0;
     if (!hasRecipient) return undefined;
     const bytes = arrived.bytes.subarray(arrived.valueStart, arrived.valueEnd);
+    // The peer's `vocabulary` is the decoding state for its events.
     const work = peer.vocabulary.decoder.decodeInSlices?.(bytes);
     if (work === undefined) return undefined;
     try {
       const value = yield* work;
+      // Cache the encoded form, so that a handler that stores or forwards the value need not encode it again.
       yield* rememberBytes(value, bytes, true);
       return { value };
     } catch (error) {
@@ -81,7 +86,8 @@ export class Deliverer {
 
   #countUnwanted({ won }: ReceivedEvent): number {
     this.#meter.unwanted.add();
-    // The chosen member has left, so the sender must choose another one.
+    // If the event was meant for a group, its last member here has left. Refuse, so that the sender chooses another
+    // one.
     return won.length > 0 ? handledCode.refused : handledCode.done;
   }
 
@@ -101,6 +107,10 @@ export class Deliverer {
     return isForbidden;
   }
 
+  /**
+   * Finds the matching subscriptions for an event on the shared lane (`foreign` in the cached plan). An event marked
+   * with `groupOnlyMark` is a retry for another group member, so subscriptions outside groups already have it.
+   */
   #findRecipients(arrived: ReceivedEvent): Recipients {
     const all = this.#findPlan(arrived)?.foreign ?? noRecipients;
     return arrived.head.headers?.[bypassHeader] === groupOnlyMark ? { ...noRecipients, groups: all.groups } : all;
@@ -117,6 +127,7 @@ export class Deliverer {
     }
   }
 
+  /** Chooses one local member of each group in `won`. */
   #chooseMembers(recipients: Recipients | undefined, { won, head, topic }: ReceivedEvent): readonly Subscriber[] {
     if (recipients === undefined || won.length === 0) return nobody;
     const chosen: Subscriber[] = [];
@@ -149,6 +160,10 @@ export class Deliverer {
     }
   }
 
+  /**
+   * Builds the event's metadata. The internal `bypassHeader` lists subscriptions that must skip the event, and moves to
+   * `mark` so that handlers do not see it. `packed` is the encoded value, if it was cached.
+   */
   #toMetadata(source: string, head: EventHead, isPromised: boolean, packed: Uint8Array | undefined): EventMetadata {
     const expiresAt = head.ttlMs === undefined ? undefined : after(this.#clock.now(), head.ttlMs);
     const { headers = noHeaders } = head;

@@ -22,8 +22,9 @@ export interface ForwardingDeps {
   readonly clock: Clock;
   readonly self: string;
   readonly core: BusCore;
+  /** The part of the bus that sends to other nodes. */
   readonly outlet: ClusterOutlet;
-  /** Whether a hook must see each event. */
+  /** True if the application has a hook that must see each event, which rules out the fast path. */
   readonly isHooked: boolean;
 }
 
@@ -33,11 +34,12 @@ export interface ForwardingDeps {
  * among many events, and returns `undefined` without sending if the event needs the general `publish` of the bus.
  */
 export class Forwarding implements BusForwarding {
+  /** Tells the broker which subscriptions a topic reaches. */
   readonly audience: BusAudience;
   readonly #deps: ForwardingDeps;
   /**
-   * The confirmations of this turn, keyed by the set of nodes that must confirm, so that a stalled node delays only its
-   * own events.
+   * The confirmations of this event loop turn, keyed by the set of nodes that must confirm, so that a stalled node
+   * delays only its own events. The key is a single peer, or the joined names of several.
    */
   readonly #confirmations = new Map<Peer | string, SharedConfirmation>();
 
@@ -46,17 +48,24 @@ export class Forwarding implements BusForwarding {
     this.audience = deps.core.audience;
   }
 
+  /** Restricts what other nodes send to this subscription to the patterns that the caller adds to the returned set. */
   narrow(subscription: BusSubscription): RequestedPatterns {
     const subscriber = SubscriptionHandle.partOf(subscription);
     assert(subscriber instanceof Subscriber, 'a subscription of this bus');
     return this.#deps.outlet.narrow(subscriber);
   }
 
+  /**
+   * Publishes an event. The result has the number of local subscriptions and nodes that accepted it (`reached`) and,
+   * with `isConfirmed`, a promise of the number of unconfirmed deliveries in the shared confirmation (`missing`).
+   */
   publish(rawTopic: string, value: Uint8Array, options: PublishOptions, isConfirmed: boolean): Forwarded | undefined {
     const { core, outlet, self } = this.#deps;
     if (!this.#isSimple(options)) return undefined;
     const { topic, match } = core.delivery.find(rawTopic);
     const route = outlet.find(topic);
+    // The general path handles subscriptions with `overflow: 'block'`, which have dedicated channels (`lanes`), and
+    // groups, for which a member must be chosen. `match.own` has the local recipients of an event from this node.
     if (route.lanes.length > 0 || isElecting(match.own.groups, route, options)) return undefined;
     const headers = options.headers ?? noHeaders;
     const copies = route.peers.length;

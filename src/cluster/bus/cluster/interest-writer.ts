@@ -20,6 +20,7 @@ import { captureIndexOf, type SubscriptionFilter } from '../subscription-filter.
 /** The part of a subscription or responder that peers must know. */
 export interface InterestOwner {
   readonly options: ResolvedSubscribeOptions;
+  /** The creation number of the subscription on this node. It also serves as the key of its lane. */
   readonly order: number;
   readonly filter: SubscriptionFilter;
 }
@@ -70,7 +71,9 @@ export class InterestWriter {
   readonly #exact = new Map<string, number>();
   /** The lossless subscriptions, by lane key. */
   readonly #lanes = new Map<string, InterestOwner>();
+  /** The pattern summary of each subscription that was passed to `narrow`. */
   readonly #summaries = new Map<InterestOwner, PatternSummary>();
+  /** The parts that were passed to `withdrawPart`, and are never announced again. */
   readonly #withdrawn = new Set<InterestOwner>();
   /** Keys of the rows that are in the table now. */
   readonly #written = new Set<string>();
@@ -93,6 +96,7 @@ export class InterestWriter {
     if (this.#withdrawn.has(part)) return;
     const old = this.#storedClaims.get(part) ?? (before === undefined ? noClaims : claimsOf(part, kind, before));
     const summary = this.#summaries.get(part);
+    // A complete summary covers all requested patterns, so the subscription's own patterns need no claims.
     const claims = summary?.isComplete === true ? noClaims : claimsOf(part, kind, part.filter);
     if (part.filter.only === undefined && summary === undefined) this.#storedClaims.delete(part);
     else this.#storedClaims.set(part, claims);
@@ -142,6 +146,7 @@ export class InterestWriter {
    * what peers have queued for it.
    */
   withdrawPart(part: InterestOwner, kind: InterestKind): void {
+    // Without the option `broker`, a part gets nothing from other nodes and was never announced.
     if (!part.options.broker) return;
     const claims = this.#storedClaims.get(part) ?? claimsOf(part, kind, part.filter);
     const isRetained = (claim: Claim): boolean => claim.kind === 'lane' && part.options.group !== undefined;
@@ -228,10 +233,12 @@ export class InterestWriter {
   #changeHash(row: InterestKey, hash: number, by: number): void {
     const key = interestKeyToString(row);
     const set = this.#sets.get(key) ?? new Map<number, number>();
+    // `| 0` converts the hash to a signed 32-bit integer; `#valueOf` converts it back.
     const before = set.get(hash | 0) ?? 0;
     const count = before + by;
     if (count > 0) set.set(hash | 0, count);
     else set.delete(hash | 0);
+    // The row lists only the hashes, so a change of a positive count leaves it the same.
     if (before > 0 && count > 0) return;
     if (set.size > 0) this.#sets.set(key, set);
     else this.#sets.delete(key);
@@ -242,6 +249,8 @@ export class InterestWriter {
     const { group } = part.options;
     if (group === undefined) {
       changeCount(this.#plain, key, by);
+      // A responder with `has` serves only some topics of its pattern. A subscription with `awaited` and an id is one
+      // to which publishers may deliver directly.
       if (part.options.has !== undefined) changeCount(this.#partial, key, by);
       if (part.options.awaited !== undefined && part.options.id !== undefined) this.#changeId(key, part.options.id, by);
     } else {
@@ -279,6 +288,7 @@ export class InterestWriter {
     this.#table.set(key, value);
   }
 
+  /** Encodes the current value of a row. Returns `undefined` if the row has no claims and must be removed. */
   #valueOf(key: string): Uint8Array | undefined {
     const set = this.#sets.get(key);
     if (set !== undefined) return writeHashes(Array.from(set.keys(), (hash) => hash >>> 0));
@@ -291,6 +301,7 @@ export class InterestWriter {
     const groups = this.#findGroups(key, row);
     const isExact = row?.kind === 'events' && !this.#isHashed && this.#exact.has(row.pattern);
     const isPlain = isExact || this.#plain.has(key);
+    // If all plain responders serve only some topics, a peer must probe this node to learn whether it serves a topic.
     const isUnsure = isPlain && this.#partial.get(key) === (this.#plain.get(key) ?? 0);
     const ids = isExact ? undefined : this.#findIds(key);
     if (groups !== undefined || isUnsure || ids !== undefined) {
@@ -300,6 +311,10 @@ export class InterestWriter {
     return isPlain ? this.#onePlain : undefined;
   }
 
+  /**
+   * Returns the ids of a row only if every plain subscription has one, because a peer skips this node when it bypasses
+   * all listed ids.
+   */
   #findIds(key: string): readonly string[] | undefined {
     const ids = this.#ids.get(key);
     return ids !== undefined && ids.length === this.#plain.get(key) && ids.length <= rowIdsMax ? ids : undefined;
@@ -375,6 +390,7 @@ function changeGroup(groups: Map<string, GroupClaims>, group: ResolvedGroup, ord
   else groups.delete(group.name);
 }
 
+/** Summarises the local members of a group: their number, and the `order` of the oldest. */
 function toGroupInterest([, { orders, ...group }]: readonly [string, GroupClaims]): GroupInterest {
   let order = Number.MAX_SAFE_INTEGER;
   for (const other of orders) order = Math.min(order, other);

@@ -56,6 +56,10 @@ export class LaneAcceptor {
     this.#feeds.delete(subscriber);
   }
 
+  /**
+   * Handles a channel that a peer has opened. Its first message, the *hello*, names the lane. Rejects the channel if
+   * the peer or the subscription is unknown.
+   */
   accept(peer: Peer | undefined, incoming: IncomingStream): StreamSink {
     const { stream } = incoming;
     const hello = incoming.interaction === 'channel' ? readHello(incoming.payload.metadata()) : undefined;
@@ -66,6 +70,8 @@ export class LaneAcceptor {
     }
     const { key } = hello;
     peer.inLanes.get(key)?.close();
+    // `known` is true if the window continues from an earlier connection, `old` is the window that it replaces, and
+    // `reports` holds the handler results that are sent back to the peer.
     const { window, reports, known, old } = peer.openWindow(hello);
     // The sender has abandoned its old window. An unknown number of events in transit are lost.
     if (old !== undefined && !old.finished) this.#reportGap(peer, key, { from: old.last + 1, to: undefined });
@@ -87,6 +93,7 @@ export class LaneAcceptor {
       lane.begin(known, sharedCredit);
       return lane.sink(refill(lane));
     }
+    // A lossless lane starts without credit. Its `LaneFeed` grants credit as the subscription's queue has space.
     lane.begin(known, 0);
     const feed = this.#feedOf(lossless);
     feed.add(lane);
@@ -123,6 +130,7 @@ export class LaneAcceptor {
       return;
     }
     for (const subscriber of core.subscribers()) {
+      // The option `broker` means that the subscription gets events from other nodes.
       if (subscriber.options.broker && usesSharedLane(subscriber.options)) subscriber.reportGap(gap);
     }
   }
@@ -135,9 +143,9 @@ interface LostRange {
 }
 
 /**
- * Number of frames that a peer may send on the shared lane before it needs new credit. It must cover all frames of one
- * turn: with values of 4 KiB a frame holds only three, and with less credit both sides would wait for each other. The
- * link limits the bytes.
+ * Number of frames (batches of events) that a peer may send on the shared lane before it needs new credit. It must
+ * cover all frames of one event loop turn: with values of 4 KiB a frame holds only three events, and with less credit
+ * both sides would wait for each other. The link limits the bytes.
  */
 const sharedCredit = 256;
 

@@ -7,7 +7,10 @@ import type { Subscriber } from '../subscriber.js';
  * subscription's queue among the lanes, and grants credit for a frame only when the queue has space for a full batch.
  *
  * Each lane adds space for one frame of its own, so that idle lanes cannot starve the others. A quarter of the shared
- * space is left for local events.
+ * space is left for local events. The subscription's `state` has the counters, in events:
+ * - `laneCapacity`: the space that all lanes have added.
+ * - `laneCapacityWithheld`: the part of that space that is set aside for lanes that have no credit now.
+ * - `reserved`: the space for frames that have credit and have not arrived yet.
  */
 export class LaneFeed {
   readonly #subscriber: Subscriber;

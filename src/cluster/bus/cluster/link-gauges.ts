@@ -5,8 +5,9 @@ import type { BusLinkInfo } from '../link-info.js';
 import { busMetrics } from '../bus-metrics.js';
 
 /**
- * Exports the backlog for each peer as gauges, so that a stalled peer is visible before events are dropped. It polls
- * the lanes' counters, so events cost nothing extra. The series of a peer disappear with the peer.
+ * Exports the backlog of events for each peer as gauges: the number of unacknowledged events, and the memory that they
+ * hold. A stalled peer is thus visible before events are dropped. It polls the counters of the send queues, so events
+ * cost nothing extra. The series of a peer disappear with the peer.
  */
 export class LinkGauges {
   readonly #metrics: Metrics;

@@ -41,6 +41,7 @@ function allLinked(links: Links, membership: Membership): boolean {
   return membership.members().every(({ name, status, epoch }) => {
     if (name === self || status !== 'alive') return true;
     const link = links.findLink(name);
+    // The epoch grows with each start of a node, so a link with a lower one leads to an earlier process.
     return link !== undefined && link.peer.epoch >= epoch;
   });
 }

@@ -74,6 +74,7 @@ export class PeerDirectory {
     if (held !== undefined && held.id.epoch > id.epoch) return undefined;
     if (held !== undefined) this.#end(held);
     const { codec, membership } = this.#deps;
+    // The state for decoding the peer's events: codec definitions, and topics by id.
     const vocabulary = { decoder: codec.createDecoder(), topics: new Map<number, string>(), isBroken: false };
     const peer = new Peer({ name: id.name, epoch: id.epoch }, vocabulary, this.#createLane(id, '', sharedBatchMax));
     peer.isSuspect = membership.findMember(id.name)?.status === 'suspect';
@@ -95,6 +96,7 @@ export class PeerDirectory {
   }
 
   linkUp(link: Link): void {
+    // Ignore links to clients that are not cluster members, such as the command line.
     if (link.peer.role !== 'peer' || !link.up) return;
     const peer = this.get(link.peer);
     if (peer === undefined) return;
@@ -117,6 +119,7 @@ export class PeerDirectory {
     }
   }
 
+  /** Applies a change of a peer's interest rows. The kind `gone` means that all its rows are removed. */
   interestChanged(change: TableChange): void {
     if (change.kind === 'gone') {
       const known = this.#peers.get(change.node.name);
@@ -128,6 +131,7 @@ export class PeerDirectory {
     if (change.kind === 'removed') this.routes.remove(peer, change.key);
     else if (!this.routes.set(peer, change.key, change.value)) this.#deps.onMalformedRow(peer, change.key);
     const key = findInterestKey(change.key);
+    // These rows announce a lossless subscription: `member` if it belongs to a group, and `lane` if it does not.
     if (key?.kind === 'lane' || key?.kind === 'member') this.#syncLane(peer, change.key, key.lane);
     const interest = peer.interest.get(change.key);
     if (interest?.kind === 'pattern' && interest.interest.groups.length > 0) {
@@ -146,6 +150,7 @@ export class PeerDirectory {
     this.#peers.clear();
   }
 
+  /** Records whether a peer is *basic*: its release is missing some capabilities of the codec. */
   #setBasic(peer: Peer, isBasic: boolean): void {
     if (peer.isBasic !== isBasic) this.#basicPeers += isBasic ? 1 : -1;
     peer.isBasic = isBasic;
@@ -196,6 +201,10 @@ export class PeerDirectory {
   }
 }
 
+/**
+ * Stops a lane whose subscription has ended. It stays in `peer.retired` while the peer may still report results for its
+ * events.
+ */
 function retire(peer: Peer, lane: OutLane): void {
   lane.retire();
   peer.retired = [...peer.retired, lane].filter(({ inFlight }) => inFlight > 0);
@@ -209,7 +218,7 @@ function supportsCodec(codec: LaneCodec, { peer }: Link): boolean {
 const sharedBatchMax = 256;
 
 /**
- * Maximum number of lanes for the lossless subscriptions of one peer. It is twice the limit of a node, because old and
- * new rows may arrive in any order.
+ * Maximum number of lanes for the lossless subscriptions of one peer. It is twice the number of such subscriptions that
+ * a node may have, because the rows of new ones may arrive before those of old ones are removed.
  */
 const ownLanesMax = 2 * lanesOfNodeMax;

@@ -28,14 +28,16 @@ export class Peer {
   readonly inLanes: Map<string, InLane> = new Map();
   /** The sequence numbers received on each incoming lane. They outlive the link, so that the next one can resume. */
   readonly windows: Map<string, ReceiveWindow> = new Map();
-  /** Results of confirmed events, by lane. */
+  /** The results of this node's handlers for events whose publisher waits for them, by incoming lane. */
   readonly reports: Map<string, HandledReports> = new Map();
   /** The peer's interest, by row key. */
   readonly interest: Map<string, PeerInterest> = new Map();
   /** The metadata that all of the peer's events without options share. */
   readonly plainMetadata: EventMetadata;
+  /** The connection to the peer, or `undefined` while it is down. */
   link: Link | undefined;
   wasLinked = false;
+  /** True while the failure detector suspects that the peer is down. */
   isSuspect = false;
   /** True if the peer's release is missing some capabilities of the codec. This never changes within an epoch. */
   isBasic = false;
@@ -65,6 +67,7 @@ export class Peer {
     const held = this.windows.get(key);
     const isSame = held?.windowId === windowId;
     const window = isSame ? held : new ReceiveWindow(windowId, hasSent);
+    // A window cannot be resumed if the peer sent events in it that this node no longer remembers (`isForgotten`).
     const known = isSame && !window.isForgotten;
     const reports = (known ? this.reports.get(key) : undefined) ?? new HandledReports();
     this.windows.set(key, window);

@@ -42,6 +42,7 @@ export function sendRemoteRequest(
   const metadata = writeRequest(request, link.peer.wireVersion);
   let data: Uint8Array;
   try {
+    // `packed` is the value in encoded form, if the caller already has it.
     data = request.packed ?? codec.encode(request.value);
     assertFits(link, 'the request', metadata.length + data.length);
   } catch (error) {
@@ -82,6 +83,7 @@ export function sendRemoteRequest(
       onCancel: () => undefined,
     },
   );
+  // Instead of a stream, `open` returns the reason why it could not open one.
   if (typeof stream === 'string') {
     const why = stream === 'down' ? 'its link is down' : 'its link has no free stream';
     sink.onEnd(new ClusterError('not-executed', `${link.peer.name} was not asked: ${why}`));
@@ -219,6 +221,7 @@ class ResponseStream implements StreamSink {
   #queueResponse(value: unknown): void {
     if (this.#isOver) return;
     try {
+      // Reuse the encoded form if the responder has already produced it.
       const data = takePackedPart(value) ?? this.#host.codec.encode(value);
       assertFits(this.#stream.link, 'the answer', data.length);
       this.#waiting.push(data);
@@ -275,8 +278,9 @@ function assertFits(link: Link, what: string, bytes: number): void {
 /** Set if the responders outside groups should respond too. */
 const flagPlain = 1;
 /**
- * Marks a probe, which only checks whether the node serves the topic and runs no handler. It is sent only to nodes that
- * have announced such responders (`isUnsure`), so earlier releases never get it.
+ * Marks a probe (`isQuestion` in a request), which only checks whether the node serves the topic and runs no handler.
+ * It is sent only to nodes that have announced responders for just some topics of a pattern, so earlier releases never
+ * get it.
  */
 const flagProbe = 2;
 
@@ -298,6 +302,10 @@ function writeRequest(request: BusRequest, wireVersion: number): Uint8Array {
   return writer.take();
 }
 
+/**
+ * Reads the metadata of a request. Returns `undefined` if it is malformed. String limits are in bytes: a character
+ * takes up to 3, and a group name up to 512.
+ */
 function readRequest(metadata: Uint8Array): Omit<BusRequest, 'value'> | undefined {
   const reader = new ByteReader(metadata);
   const version = reader.u8();

@@ -75,6 +75,7 @@ export interface PeerRouteGroup extends RouteGroup {
  * later release are ignored.
  */
 export class Routes {
+  /** Gets the peers' patterns too, to track who subscribes to traces and logs. */
   followers: Followers | undefined;
   /** Called when rows change. */
   onChange: (() => void) | undefined;
@@ -88,10 +89,15 @@ export class Routes {
     return this.#events.size === 0 ? emptyRoute : this.#events.find(topic).match;
   }
 
+  /** Returns the route of a broadcast: the peers whose patterns share a topic with `patterns`. */
   findOverlap(patterns: readonly TopicPattern[]): PeerRoute {
     return this.#events.size === 0 ? emptyRoute : this.#events.findOverlap(patterns);
   }
 
+  /**
+   * Lists the linked peers that respond to a topic. `plain` counts a peer's responders outside groups. `isUnsure` is
+   * true if all of those serve only some topics of their pattern, so that the peer must be probed first.
+   */
   findResponders(topic: string): readonly RemoteResponder[] {
     if (this.#requests.size === 0) return [];
     const responders = new Map<Peer, { plain: number; isUnsure: boolean; groups: RouteGroup[] }>();
@@ -112,6 +118,7 @@ export class Routes {
     const key = findInterestKey(keyText);
     // Ignore a row of a later release.
     if (key === undefined) return true;
+    // These rows hold a bucket of hashes: of whole topics (`hashed`), or of one topic segment (`indexed`).
     if (key.kind === 'hashed' || key.kind === 'indexed') {
       const hashes = readHashes(value);
       this.#setBucket(peer, key, hashes);
@@ -176,6 +183,7 @@ export class Routes {
    */
   #setBucket(peer: Peer, key: BucketKey, hashes: readonly number[] | undefined): void {
     const { text, index } = key.kind === 'hashed' ? wholeTopic : { text: key.pattern, index: key.index };
+    // A local key for the combined entry, which differs from the keys of all announced rows.
     const rowKey = `x ${index} ${text}`;
     let row = peer.interest.get(rowKey);
     if (row === undefined) {
@@ -203,11 +211,16 @@ const wholeTopic = { text: '/**', index: -1 };
 /** One node's members of a group. The getters read the peer's current state, so a cached route stays valid. */
 export class PeerMember implements RouteMember {
   readonly peer: Peer;
+  /** `epoch` identifies one start of the node. */
   readonly node: string;
   readonly epoch: number;
+  /** The creation number of the node's oldest member. */
   readonly order: number;
+  /** Number of members on the node. */
   readonly members: number;
+  /** The lanes of lossless members. Empty if the members use the shared lane. */
   readonly lanes: readonly RouteLane[];
+  /** True if the strategy may choose any member, so that one lane with capacity is enough. */
   readonly #isFreeStrategy: boolean;
 
   constructor(peer: Peer, { order, members, strategy }: GroupInterest, lanes: readonly RouteLane[] = noLanes) {
@@ -307,6 +320,8 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
     }
   }
   if (peers.size + lanes.length + groups.size === 0) return emptyRoute;
+  // `isPlain` means that no dedicated lane is needed outside groups. `number` caches the topic's wire id, and is 0
+  // until the encoder assigns one. `hasOldName` means that a member used the strategy's deprecated name.
   return {
     empty: false,
     isPlain: lanes.length === 0,

@@ -11,7 +11,9 @@ export class SharedConfirmation implements ConfirmListener {
   /** The number of copies that were refused, lost, or not confirmed in time. */
   readonly missing: Promise<number>;
   readonly #cancelDeadline: CancelTimer;
+  /** Callbacks with which the send queues release events that still have no outcome at the deadline. */
   readonly #releases: (() => void)[] = [];
+  /** `undefined` once `missing` has resolved. */
   #resolve: ((missing: number) => void) | undefined;
   #copies = 0;
   #settled = 0;
@@ -33,7 +35,10 @@ export class SharedConfirmation implements ConfirmListener {
     return !this.#isClosed && this.#copies < copiesMax;
   }
 
-  /** Adds an event for `copies` nodes, of whose send queues `accepted` have taken it. */
+  /**
+   * Adds an event that is addressed to `copies` nodes. The send queues of `accepted` of them have taken it, and the
+   * other copies count as missing.
+   */
   count(copies: number, accepted: number): void {
     this.#copies += copies;
     this.#settled += copies - accepted;
@@ -49,6 +54,10 @@ export class SharedConfirmation implements ConfirmListener {
     // Nothing to do: the receiver drops duplicates.
   }
 
+  /**
+   * Registers the cleanup of a send queue. It runs if the deadline passes with unsettled copies, or immediately if the
+   * confirmation has already ended.
+   */
   whenOver(run: () => void): void {
     if (this.#resolve === undefined) run();
     else this.#releases.push(run);

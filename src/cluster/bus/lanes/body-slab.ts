@@ -34,8 +34,9 @@ export class BodySlab {
     if (writer.buffer !== open.chunk.bytes) this.#move(open);
     const { chunk } = open;
     chunk.hold();
-    // Do not adapt to an oversized chunk: each following event, however short, would get one of this size, and a lane
-    // has space for only one. A link sends such a chunk by reference, so it is never released.
+    // A buffer above `retainedBytesMax` holds one very large event. Do not adapt to it: each following event, however
+    // short, would get a chunk of this size, and a lane has space for only one. Do not release the slab's hold either:
+    // the link sends such a chunk by reference, so it must never be reused.
     if (writer.buffer.length > retainedBytesMax) return chunk;
     if (eventBytes + headBytes > this.#expectedBytes) this.#fit(eventBytes + headBytes);
     if (writer.buffer.length - writer.length >= this.#expectedBytes) this.#current = open;
@@ -67,7 +68,8 @@ export class BodySlab {
   }
 
   #fit(expectedBytes: number): void {
-    // Cap the size: `give` does not adapt on a larger chunk, so a larger size would never decrease.
+    // Cap the size: `give` skips all adaptation for chunks above `retainedBytesMax`, so a larger size would never
+    // decrease again.
     const capacityBytes = Math.min(expectedBytes, retainedBytesMax);
     this.#expectedBytes = capacityBytes;
     const targetBytes = Math.max(
@@ -165,7 +167,7 @@ const eventsMin = 8;
 
 /** Minimum expected event size; most events fit into it. A chunk with less free space is closed. */
 const capacityMinBytes = 512;
-/** Upper bound for the part of a record before its value. */
+/** Upper bound for the header that precedes the value of an encoded event. */
 const headBytes = 64;
 /** Factor by which the expected event size decays with each closed chunk. */
 const decayFactor = 0.75;

@@ -76,10 +76,15 @@ export class EventEncoder {
     writeEventHead(open.writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
     event.rest = write(values, message.value, message.packed, open.writer);
     event.confirm = confirm;
+    // `later` lets the publisher postpone the flush of the lane, to batch events.
     event.later = message.later;
     return this.#finish(open, event);
   }
 
+  /**
+   * Checks the size, writes the length prefix, and records where the event lies in its chunk. `rest` is a large encoded
+   * value that stays outside the chunk.
+   */
   #finish(open: OpenChunk, event: BegunEvent): OutEvent {
     const { writer } = open;
     const { rest } = event;
@@ -94,6 +99,7 @@ export class EventEncoder {
     event.bytes = writer.buffer;
     event.bodyStart = end - length;
     event.end = end;
+    // The number of codec definitions, such as object shapes, that a peer needs to decode the value.
     event.definitions = event.encoder.needed;
     return event;
   }
@@ -141,6 +147,7 @@ function write(
   given: Uint8Array | undefined,
   writer: ByteWriter,
 ): Uint8Array | undefined {
+  // Reuse an existing encoding if the codec allows it: the caller's, or one that was cached when the value was decoded.
   const packed = values.takesPacked === true ? (given ?? (findKnownBytes(value) && packKnown(value))) : undefined;
   if (packed !== undefined && packed.length > retainedBytesMax) return packed;
   if (packed !== undefined) writePacked(packed, writer);
@@ -149,7 +156,10 @@ function write(
   return undefined;
 }
 
-/** Like `endBlock`, for a body whose remainder is stored outside the writer. */
+/**
+ * Writes the length prefix of a record whose value is stored outside the writer. `endBlock` would count only the bytes
+ * in the writer, so the start of the record is written again with the full length.
+ */
 function endBeforeRest(writer: ByteWriter, { start, bodyStart }: OutEvent, bodyBytes: number): void {
   const head = writer.buffer.slice(bodyStart, writer.length);
   writer.close(start);

@@ -213,7 +213,8 @@ export class InLane {
           from = this.#pausedAt - payload.dataStart;
           this.#pausedAt = undefined;
         }
-        // `Buffer.prototype.slice` would not copy.
+        // Copy the bytes unless the link has handed them over, because it reuses its buffer. `Buffer.prototype.slice`
+        // would not copy.
         const bytes = payload.isOwned ? payload.data() : Uint8Array.prototype.slice.call(payload.data());
         this.#deferred.add(this.#readInSlices(bytes, from, onFrame), bytes.length);
       },
@@ -280,6 +281,7 @@ export class InLane {
     return isWellFormed;
   }
 
+  /** True if the record is an event for groups (kind `won`) and this turn's budget of group deliveries is spent. */
   #mustPause(kind: number): boolean {
     return kind === recordKind.won && this.#deliveries.left <= 0;
   }
@@ -303,6 +305,10 @@ export class InLane {
     else if (this.window.unacknowledged > 0) this.#ackLater();
   }
 
+  /**
+   * Handles one record. Returns false if it is malformed. A `base` record gives the sequence number of the next event,
+   * and `final` the last number of a lane that is closing; both can reveal a gap.
+   */
   #handleRecord(kind: number, bytes: Uint8Array, start: number, end: number): boolean {
     if (kind === recordKind.event || kind === recordKind.won) {
       this.#handleEvent(this.#readEvent(kind, bytes, start, end));
@@ -351,7 +357,10 @@ export class InLane {
     return true;
   }
 
-  /** Returns `undefined` if the event cannot be read. */
+  /**
+   * Reads an event, with a fast path for one without options whose topic has an id. Returns `undefined` if the event
+   * cannot be read.
+   */
   #readEvent(kind: number, bytes: Uint8Array, start: number, end: number): ReceivedEvent | undefined {
     const topic =
       kind === recordKind.event ? this.#dictionary.topics.get(findPlainTopicId(bytes, start, end)) : undefined;
@@ -375,6 +384,7 @@ export class InLane {
    */
   #handleEvent(event: ReceivedEvent | undefined): void {
     const number = this.window.event();
+    // The window returns no number for a duplicate.
     if (number === undefined) return;
     this.received += 1;
     if (event === undefined) {
@@ -414,6 +424,10 @@ export class InLane {
     this.#reportLater(number, code);
   }
 
+  /**
+   * Records the handler result for the sender, immediately or when the barrier opens. `isFinal` marks a failure that a
+   * retry cannot fix, and `hasDropped` a full subscription queue.
+   */
   #reportLater(number: number, done: Barrier | number): void {
     this.#reports.begin();
     if (!(done instanceof Barrier)) {

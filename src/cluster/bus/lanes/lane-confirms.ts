@@ -42,6 +42,7 @@ export class LaneConfirms {
     const pending = this.#levelOf(confirming);
     const entry = { number, copy: this.#recipientOf(won), confirming };
     pending.push(entry);
+    // Remove the entry when the publisher stops waiting.
     confirming.whenOver(() => void pending.end(entry));
   }
 
@@ -72,13 +73,15 @@ export class LaneConfirms {
    * lost the event, because no confirmation is waiting that would report it.
    */
   handled(number: number, code: number): boolean {
-    // A refusal fails a confirmation of any level. It arrives before the acknowledgement that would confirm it.
+    // `refused` means that the chosen group has no member on the peer any more. It fails a confirmation of any level,
+    // and arrives before the acknowledgement that would confirm it.
     const pending = code === handledCode.refused ? this.#levels().find((level) => level.find(number)) : this.#handled;
     const entry = pending?.find(number);
     if (entry !== undefined) {
       pending?.end(entry)?.settle(entry.copy, handledOutcome(code));
       return false;
     }
+    // `partial` means that other subscriptions got the event, but one of its groups did not.
     if (code !== handledCode.refused && code !== handledCode.partial) return false;
     // Refusals arrive in sequence order, and are repeated after a reconnect.
     const isNew = number > this.#refusedTo;

@@ -75,6 +75,7 @@ export class LaneFrames {
     beginFrame(frameWriter, this.wireVersion);
     let bytes = 0;
     for (let events = 0; event !== undefined && events < this.#batchMax; events += 1) {
+      // `rest` is a large value that is stored apart from the record.
       bytes += event.end - event.start + (event.rest?.length ?? 0);
       if (events > 0 && bytes > frameBytesTarget) break;
       this.#writeEvent(event, window.nextNumber, events === 0);
@@ -93,13 +94,15 @@ export class LaneFrames {
       writeNumberRecord(frameWriter, recordKind.base, number);
     }
     if (number <= this.#window.sent) this.#onResent(event);
+    // `won` lists the groups for which the peer was chosen. They differ by peer, so such an event gets its own header
+    // before the shared body.
     if (event.won === undefined) {
       frameRun.add(event.bytes, event.start, event.end);
     } else {
       frameRun.write();
       writeWonHead(frameWriter, event, event.won);
       frameRun.add(event.bytes, event.bodyStart, event.end);
-      // Flush now, so that no other record comes between the head and the body. A large event may stay in the run,
+      // Flush now, so that no other record comes between the header and the body. A large event may stay in `frameRun`,
       // because it ends its frame.
       if (frameRun.length <= retainedBytesMax) frameRun.write();
     }
@@ -107,6 +110,7 @@ export class LaneFrames {
     this.lastAnnounced = number;
   }
 
+  /** The topic id 0 means that the event carries its topic as a string, and needs no topic record. */
   #isTopicSent(topicId: number): boolean {
     return topicId === 0 || ((this.#topicsSent[topicId >>> 4] ?? 0) & (1 << (topicId & 15))) !== 0;
   }
@@ -162,7 +166,7 @@ class RecordRun {
     return this.#end - this.#start;
   }
 
-  /** Writes the collected records to the target, and empties the run. */
+  /** Writes the collected records to the target, and forgets them. */
   write(): void {
     if (this.#end > this.#start) this.#target.range(this.#bytes, this.#start, this.#end);
     this.#clear();
@@ -187,6 +191,7 @@ function sendFrame(stream: Stream, writer: ByteWriter): void {
   // Hand over the buffer of a large frame. Otherwise the link would copy it, and the writer would retain the memory
   // forever.
   if (writer.length > retainedBytesMax) stream.next(emptyBytes, writer.release(writerBytes));
+  // `nextLent` copies the bytes synchronously, so it can take a view of the writer's buffer.
   else if (stream.nextLent === undefined) stream.next(emptyBytes, writer.take());
   else stream.nextLent(writer.view());
 }

@@ -5,8 +5,9 @@ import type { Link } from '../../link/api.js';
 import { tenantTurnsOf } from '../tenant-turns.js';
 
 /**
- * Capability of a node that immediately acknowledges a tenant's event for several groups. Nodes without it take up to
- * 100 ms, so more events must be allowed in flight to them.
+ * Capability that a node announces if it immediately acknowledges each event of a tenant that goes to several groups.
+ * Nodes without it delay the acknowledgement by up to 100 ms, so their deliveries get a lower weight, which allows more
+ * in flight.
  */
 export const groupAcksCapability = 'group-acks-1';
 
@@ -18,6 +19,7 @@ export const laneDeliveryWeight = 4;
 
 interface LoadedEvent {
   readonly number: number;
+  /** Releases the charge. */
   readonly end: () => void;
 }
 

@@ -30,6 +30,7 @@ export interface OutLaneHost {
 
 export interface OutLaneOptions {
   readonly node: string;
+  /** Identifies one start of the peer. */
   readonly epoch: number;
   /** Empty for the shared lane, otherwise the key of the subscription. */
   readonly key: string;
@@ -77,7 +78,9 @@ export class OutLane implements LaneStreamOwner {
   readonly #confirms: LaneConfirms;
   /** Charges unacknowledged events to their tenants, for fair scheduling. */
   readonly #load: LaneLoad;
+  /** Confirms events once the operating system has accepted them. */
   readonly #written: WrittenWatch;
+  /** Detects that the peer keeps aborting the channel at the same event. */
   readonly #stuck = new StuckWatch();
   #phase: LanePhase = 'open';
   /** Identifies the window to the peer. Changes whenever sequence numbers restart. */
@@ -95,6 +98,7 @@ export class OutLane implements LaneStreamOwner {
   #chunk: Uint8Array | undefined;
   /** Bytes accepted since frames were last written. */
   #unsentBytes = 0;
+  /** Event counters for `bus.links()`. */
   accepted = 0;
   dropped = 0;
   resent = 0;
@@ -137,8 +141,9 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * True if another event may be sent. With more in flight than the window holds, some could not be resent after a lost
-   * link. Events lost with an earlier connection do not count.
+   * True if another event may be sent: the distance from the last acknowledged number to the last one sent on this
+   * connection (`lastAnnounced`) is below the limit. With more in flight than the window holds, some could not be
+   * resent after a lost link. Events lost with an earlier connection do not count.
    */
   #canSendMore(): boolean {
     return this.#frames.lastAnnounced - this.#window.acked < Math.max(this.#options.window.eventsMax, inFlightLimitMin);
@@ -152,6 +157,7 @@ export class OutLane implements LaneStreamOwner {
     const isClosed = this.#phase !== 'open' || (event.confirm !== undefined && this.#confirms.isFull);
     const number = isClosed ? undefined : this.#window.accept(event, this.#bytesOf(event));
     if (number !== undefined) event.chunk.hold();
+    // With `later`, the publisher decides when to flush, so that it can batch events.
     if (event.later !== undefined) event.later(this.#requestFlush);
     else if (!this.#isFlushScheduled) this.#flushLater();
     if (number === undefined) {
@@ -159,6 +165,7 @@ export class OutLane implements LaneStreamOwner {
       return false;
     }
     this.accepted += 1;
+    // `won` lists the groups for which the publisher chose this peer.
     if (event.won !== undefined) this.#load.add(number, event.topic, event.won.length, this.#link);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
@@ -169,7 +176,7 @@ export class OutLane implements LaneStreamOwner {
 
   /**
    * Memory to charge to the window for an event. Events share chunks, and the first event in a chunk is charged for all
-   * of it. A large chunk has only one event.
+   * of it. A large chunk has only one event. `rest` is a large value that is stored outside the chunk.
    */
   #bytesOf({ bytes, rest }: OutEvent): number {
     if (rest !== undefined) return entryBytes + bytes.length + rest.length;
@@ -227,6 +234,10 @@ export class OutLane implements LaneStreamOwner {
     this.#host.clock.setTimer(after(this.#host.clock.now(), retireMs), () => this.end());
   }
 
+  /**
+   * Handles a response of the peer: `resume`, an acknowledgement, or the result of its handlers. Returns false if it is
+   * malformed.
+   */
   onRecord(kind: number, reader: ByteReader): boolean {
     if (kind === recordKind.resume) {
       const known = reader.u8() === 1;
@@ -355,6 +366,7 @@ export class OutLane implements LaneStreamOwner {
    */
   #abandon(retainsUnsent = false): readonly OutEvent[] {
     const { unknown, unsent } = this.#window.abandon();
+    // Release the tenants' charges for all events.
     this.#load.settle(Infinity);
     const neverSent = new Set(unsent.map((event) => event.confirm));
     this.#frames.lastAnnounced = 0;

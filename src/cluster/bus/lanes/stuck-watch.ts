@@ -24,6 +24,7 @@ export class StuckWatch {
    * discarded.
    */
   isStuckAt(received: number): boolean {
+    // The lane has made progress, so only the latest abort can have happened at this position.
     if (received !== this.#lastReceived) this.#refusals = Math.min(this.#refusals, 1);
     this.#lastReceived = received;
     if (this.#refusals < refusalsMax) return false;

@@ -1,7 +1,8 @@
 /**
  * Reads and writes the bytes in which events travel between nodes. A *lane* is the RSocket channel on which one node
  * sends numbered events to another, and gets acknowledgements back. A *group* is a set of subscriptions of which only
- * one gets each event; the publisher chooses its node.
+ * one gets each event; the publisher chooses its node. An *epoch* is one start of a node, and a *definition* is state
+ * of the codec, such as an object shape, that later values refer to.
  */
 import { ByteReader, type ByteWriter } from '../../../base/bytes.js';
 import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../../../base/limits.js';

@@ -12,8 +12,8 @@ export interface Candidate {
   /** Unique among the candidates: the name of a node, or of a member. */
   readonly name: string;
   /**
-   * Candidates are ordered by age: by `epoch`, then `order`, then name. All nodes that know the same candidates get the
-   * same order.
+   * Candidates are ordered by age: by `epoch`, the number of a node's start, then by `order`, the creation number of a
+   * member on its node, then by name. All nodes that know the same candidates get the same order.
    */
   readonly epoch: number;
   readonly order: number;

@@ -1,7 +1,10 @@
 /**
- * Checks whether any topic matches both patterns, which broadcasts need. Uses dynamic programming from the ends of the
- * patterns: cell (i, j) says whether `left` from i and `right` from j overlap. A `**` either matches nothing more or
- * consumes one segment of the other pattern. At most 33 x 33 cells.
+ * Checks whether any topic matches both patterns, given as segments. A broadcast needs this to find its subscribers.
+ * `*` matches one segment, and `**` any number.
+ *
+ * Uses dynamic programming from the ends of the patterns: cell (i, j) says whether `left` from i and `right` from j
+ * overlap. A `**` either matches nothing more or consumes one segment of the other pattern. A pattern has at most 32
+ * segments, so there are at most 33 x 33 cells.
  */
 export function patternsOverlap(left: readonly string[], right: readonly string[]): boolean {
   let below = new Uint8Array(right.length + 1);

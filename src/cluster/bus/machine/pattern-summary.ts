@@ -79,6 +79,10 @@ export class PatternSummary {
     this.#countRow(row.key, -1);
   }
 
+  /**
+   * Chooses the row for a pattern, or returns `undefined` if a limit rules it out. A row of the kind `events` has the
+   * pattern as a string, `hashed` has hashes of whole topics, and `indexed` has hashes of one segment.
+   */
   #findPosition(pattern: string): RowPosition | undefined {
     const segments = topicToSegments(pattern);
     const fitsAsString = pattern.length <= patternLengthMax && segments.length <= topicSegmentsMax;
@@ -88,6 +92,10 @@ export class PatternSummary {
     return { key: { kind: 'hashed', bucket: bucketOf(hash) }, hash };
   }
 
+  /**
+   * Prefers a template that already has hash rows, then one that an existing wildcard row fits. Without either, the
+   * pattern gets a row of its own.
+   */
   #findWildcardPosition(pattern: string, segments: readonly string[]): RowPosition | undefined {
     // Older nodes ignore a hash row whose pattern contains a Unicode line separator.
     const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(pattern, segments);
@@ -144,6 +152,7 @@ interface Entry {
 
 /** Number of exact topics that are announced as strings rather than hashes, so that `explain` can show them. */
 const topicRowsMax = 32;
+/** Maximum number of wildcard rows and hashed templates together. */
 const wildcardsMax = 256;
 const patternLengthMax = 512;
 const rowsMax = 16_384;

@@ -12,6 +12,7 @@ import { hashPart } from '../../../base/hash.js';
  */
 export class SegmentTable<V> {
   readonly #overflow = new Map<string, V>();
+  /** `#words` and `#bytes` are two views of the same slots: the first for hashes, the second for lengths and keys. */
   #words: Int32Array;
   #bytes: Uint8Array;
   #values: (V | undefined)[];
@@ -43,6 +44,7 @@ export class SegmentTable<V> {
       return;
     }
     if (this.#overflow.has(segment) || !this.#insert(segment, value)) this.#overflow.set(segment, value);
+    // Grow above a load factor of 0.75.
     if (this.#used * 4 > this.#values.length * 3) this.#grow();
   }
 
@@ -64,6 +66,7 @@ export class SegmentTable<V> {
     yield* this.#overflow;
   }
 
+  /** Returns the slot of a segment, or -1 if it has none. It may then still be in the overflow map. */
   #find(text: string, start: number, end: number): number {
     const length = end - start;
     if (length > keyLengthMax) return -1;

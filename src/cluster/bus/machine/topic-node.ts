@@ -15,6 +15,7 @@ import type { TopicScan } from './topic-scan.js';
 export class TrieNode<T extends object> implements ValueSet<T> {
   /** The remaining segments of the pattern whose values are stored here. A node with a tail has no children. */
   tail: PatternTail | undefined;
+  /** The values stored here, see `ValueSet`. */
   one: T | undefined;
   many: Set<T> | undefined = undefined;
   below: Children<T> | undefined = undefined;
@@ -30,7 +31,10 @@ interface Children<T extends object> {
   /** The segment of the only literal child (`child`), while there is just one. */
   segment: string | undefined;
   child: TrieNode<T> | undefined;
-  /** All literal children by segment, once there are two. A bare value stands for a leaf whose tail is `leafTail`. */
+  /**
+   * All literal children by segment, once there are two. To save memory, a leaf with one value and the tail `leafTail`
+   * is stored as a *bare value*: the value itself, without a node.
+   */
   literals: Map<string, TrieNode<T> | T> | SegmentTable<TrieNode<T> | T> | undefined;
   leafTail: PatternTail | undefined;
   star: TrieNode<T> | undefined;

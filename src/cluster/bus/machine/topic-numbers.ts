@@ -31,5 +31,8 @@ export class TopicNumbers {
   }
 }
 
-/** Maximum topic ids per epoch. A node stores up to this many strings for each of its peers. */
+/**
+ * Maximum number of topic ids during one run of a node. Ids are never reused, and a node stores up to this many strings
+ * for each of its peers.
+ */
 export const topicNumbersMax = 65_536;

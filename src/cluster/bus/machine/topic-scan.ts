@@ -24,10 +24,12 @@ export class TopicScan {
     if (typeof topic !== 'string') return false;
     const { length } = topic;
     if (length === 0 || length > topicLengthMax) return false;
+    // Ignore one leading and one trailing slash.
     const end = length > 1 && topic.charCodeAt(length - 1) === slash ? length - 1 : length;
     let start = topic.charCodeAt(0) === slash ? 1 : 0;
     this.#start = start;
     let count = 0;
+    // The hash is FNV-1a; this is its offset basis, and the multiplier below its prime.
     let hash = 0x811c9dc5;
     for (let index = start; index < end; index += 1) {
       const code = topic.charCodeAt(index);
@@ -80,7 +82,10 @@ export class TopicScan {
 
 const slash = 0x2f;
 
-/** Wildcards and control characters, as in `findTopicError`. */
+/**
+ * Checks for wildcards and control characters, as `findTopicError` does. None lies between `-` (0x2d) and `z` (0x7a),
+ * so `read` skips this check for that range.
+ */
 function isForbidden(code: number): boolean {
   // * + # { } ,
   const isWildcard = code === 0x2a || code === 0x2b || code === 0x23 || code === 0x7b || code === 0x7d || code === 0x2c;

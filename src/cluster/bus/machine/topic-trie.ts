@@ -46,6 +46,7 @@ export class TopicTrie<T extends object, M> {
    */
   readonly #singles = new Map<string, T>();
   readonly #root = new TrieNode<T>(undefined);
+  /** Shares equal pattern suffixes (*tails*) among the leaves of the trie. */
   readonly #tails = new PatternTails();
   /** Ring of the slots that were created as cache entries. `#evictAt` points to the oldest. */
   readonly #cached: Slot<T, M>[] = [];
@@ -111,7 +112,10 @@ export class TopicTrie<T extends object, M> {
     }
   }
 
-  /** Moves the node's values one segment down its tail, because a new pattern shares only part of that tail. */
+  /**
+   * Moves the node's values one segment down its *tail*, the rest of a pattern that is stored in the node instead of as
+   * further nodes. Needed when a new pattern shares only part of that tail.
+   */
   #splitTail(node: TrieNode<T>): void {
     const { tail } = node;
     const segment = tail?.segments[0];
@@ -215,6 +219,7 @@ export class TopicTrie<T extends object, M> {
     }
     const place = slot ?? this.#promoteToSlot(topic);
     if (place === undefined || !addTo(place, value)) return false;
+    // Generation 0 is never current, so this invalidates the cached result.
     place.generation = 0;
     this.#exacts += 1;
     return true;
@@ -286,6 +291,7 @@ export class TopicTrie<T extends object, M> {
     if (this.#wildcards > 0) walkTopic(this.#root, this.#scan, 0, found);
     const first = found[0];
     const isAlone = found.length === 1 && (slot === undefined || isVacant(slot));
+    // Fast path for exactly one matching value. `one` is a node's value if it has just one.
     const one = first instanceof TrieNode ? first.one : first;
     if (!isAlone || one === undefined) return this.#matchAll(slot, topic);
     return this.#buildOne(one) ?? this.#matchAll(slot, topic);
@@ -311,6 +317,7 @@ export class TopicTrie<T extends object, M> {
     const at = hash & (doorkeeperSize - 1);
     const seen = this.#seen[at];
     if (seen === hash) return true;
+    // A linear congruential generator.
     this.#randomState = (Math.imul(this.#randomState, 1_664_525) + 1_013_904_223) & randomMask;
     if (seen === 0 || this.#randomState > randomMask / 2) this.#seen[at] = hash;
     return false;

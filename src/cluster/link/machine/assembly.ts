@@ -3,10 +3,13 @@ import { typePayload } from './frame.js';
 import type { SlabPool } from './send-buffer.js';
 
 /**
- * One payload that arrives in fragments (Fragmentation and Reassembly). All metadata comes before the data, so both are collected in one
- * list of chunks and then copied into one buffer of their exact length. Each byte is copied twice, for any number of fragments. Chunks grow
- * with the received bytes, so that a peer cannot make this side allocate much more than it sent. Long chunks are slabs from a pool.
- * If the sender announced the length, the final buffer may be allocated early, and each further byte is copied once.
+ * Reassembles one RSocket payload that arrives in fragments. All metadata comes before the data, so both are collected
+ * in one list of chunks, and then copied into one buffer of their exact length. Each byte is thus copied twice, for any
+ * number of fragments.
+ *
+ * Chunks grow with the received bytes, so that a peer cannot make this side allocate much more than it sent. The
+ * largest chunks are *slabs*, fixed-size buffers from a pool. If the sender announced the total length, the final
+ * buffer may be allocated early, and each further byte is copied only once.
  */
 export class Assembly {
   readonly #pool: SlabPool;

@@ -8,6 +8,7 @@ import type { RsocketCounters } from './stream.js';
 
 /** The engine, as `ConnectionFrames` sees it. */
 export interface ConnectionHost {
+  /** A reusable view through which payload bytes are passed without copying. */
   readonly view: PayloadView;
   readonly counters: RsocketCounters;
   /** `scalebus` for scalebus peers, `composite` for other RSocket peers. */
@@ -76,6 +77,7 @@ export class ConnectionFrames {
     const host = this.#host;
     switch (typeAndFlags >>> 10) {
       case frame.typeKeepAlive:
+        // A KEEPALIVE has an 8-byte position, followed by its data. The echo of a probe has 4 bytes of data.
         if (end - at < 8) host.onMalformed();
         else if ((typeAndFlags & frame.flagRespond) !== 0) this.#onKeepAlive(bytes.subarray(at + 8, end));
         else if (end - at === 12) host.onProbe(frame.readI32(bytes, at + 8));

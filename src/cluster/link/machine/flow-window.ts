@@ -80,6 +80,7 @@ export class FlowWindow {
 
   /** Handles the echo of a probe. Unknown and repeated echoes are ignored. */
   onEcho(now: MonotonicMs, probe: number): void {
+    // The last condition rejects a probe so old that its slot in the ring was reused.
     if (probe <= this.#lastEchoed || probe > this.#lastSent || probe + probesMax <= this.#lastSent) return;
     const slot = probe % probesMax;
     this.#lastEchoed = probe;

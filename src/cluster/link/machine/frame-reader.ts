@@ -9,7 +9,9 @@ import { readU24 } from './frame.js';
 export class FrameReader {
   /** Largest frame that is accepted. The owner raises it once the peer is authenticated. */
   frameMaxBytes: number;
+  /** The reused buffer for incomplete frames. */
   #scratch: Uint8Array = emptyBytes;
+  /** The buffer of the current incomplete frame: `#scratch`, or one of its own for a very large frame. */
   #partial: Uint8Array = emptyBytes;
   /** Received bytes of the incomplete frame, including its length field. */
   #partialBytes = 0;
@@ -24,6 +26,7 @@ export class FrameReader {
   /** Reads a chunk. The bytes that `out` gets are valid only during the call. */
   read(chunk: Uint8Array, out: FrameTarget): void {
     if (this.#state === 'reading') {
+      // From the inside out: finish the incomplete frame, read the whole frames, and buffer the remainder.
       this.#bufferRest(chunk, this.#readWhole(chunk, this.#finishPartial(chunk, out), out), out);
     } else if (this.#state === 'held') this.#hold(chunk, out);
   }

@@ -3,7 +3,8 @@ import type { SendBuffer } from './send-buffer.js';
 
 /**
  * Encodes short RSocket frames directly into the slab (the current pooled buffer) of a connection's `SendBuffer`. The
- * caller limits their length to half a slab. `id` is always the stream id.
+ * caller limits their length to half a slab. `id` is always the stream id. Each frame begins with a 3-byte length, and
+ * its type is shifted above the 10 flag bits.
  */
 export class FrameWriter {
   readonly #buffer: SendBuffer;

@@ -105,7 +105,10 @@ export class Incoming {
     }
   }
 
-  /** The only known EXT frame announces a length. It is valid only after the first fragment of a payload. */
+  /**
+   * Handles an extension frame. The only known one announces the total length of a fragmented payload, and is valid
+   * only after the first fragment.
+   */
   #onExtension(id: number, type: number, body: Uint8Array): boolean {
     if (type !== frame.typeExt || body.length < 8) return false;
     if (frame.readI32(body, 0) !== frame.extendedTypeLength) return false;
@@ -216,6 +219,8 @@ export class Incoming {
     stream.isReceiving = type === frame.typeRequestChannel;
     stream.sendCredit = credit;
     const follows = (typeAndFlags & frame.flagFollows) !== 0;
+    // Only a stream that will get further frames needs a table entry. Its tag, the kind of stream, is 0 until its
+    // acceptor is known.
     if (follows || stream.isSending) this.#streams.add(stream, 0);
     if (!follows) {
       this.#begin(stream, typeAndFlags);

@@ -13,20 +13,21 @@ export interface RefusedPayload {
 }
 
 interface Unfinished {
+  /** The fragments received so far. */
   assembly: Assembly | undefined;
   /** The first frame, up to where its payload begins. */
   readonly head: Uint8Array;
 }
 
 /**
- * Maximum ids of dropped payloads to remember. A sender stops after a rejection, so the last fragment, which would
- * clear the id, rarely arrives.
+ * Maximum number of remembered stream ids whose payload was rejected, so that its further fragments are dropped too. An
+ * id is normally cleared by the last fragment, but a sender stops after a rejection, so that fragment rarely arrives.
  */
 const droppedMax = 1024;
 
 /**
- * Reassembles fragments into whole frames within the limits of a connection, for an engine (rsocket-js) that enforces
- * no limits itself.
+ * Reassembles RSocket fragments into whole frames, within the limits of a connection. The adapter for the rsocket-js
+ * library passes each received frame through it, because that library enforces no limits itself.
  */
 export class JoinedFrames {
   readonly #assemblies: Assemblies;
@@ -53,6 +54,8 @@ export class JoinedFrames {
     const type = typeOf(bytes);
     const headBytes = headBytesByType.get(type);
     if (headBytes === undefined) return bytes;
+    // Bytes 4 and 5 of a frame hold its type (upper 6 bits) and its flags (lower 10). A frame with both `flagFollows`
+    // and `flagComplete` counts as the last fragment.
     const flags = (((bytes[4] ?? 0) << 8) | (bytes[5] ?? 0)) & 0x3ff;
     const follows = (flags & (frame.flagFollows | frame.flagComplete)) === frame.flagFollows;
     if (this.#dropped.get(id) === true) {
@@ -123,6 +126,7 @@ function toFrame(head: Uint8Array, assembly: Assembly): Uint8Array {
   const lengthBytes = (flags & frame.flagMetadata) === 0 ? 0 : frame.metadataLengthBytes;
   const whole = new Uint8Array(head.length + lengthBytes + bytes.length);
   whole.set(head);
+  // Overwrite type and flags with the combined flags of all fragments.
   whole.set([(typeOf(head) << 2) | (flags >>> 8), flags], 4);
   if (lengthBytes > 0) frame.writeU24(whole, head.length, metadataLength);
   whole.set(bytes, head.length + lengthBytes);

@@ -134,6 +134,7 @@ export class LongPayloads<T extends LongSender> {
     const creditBytes = payload.credit > 0 ? 4 : 0;
     const lengthBytes = metadataPart > 0 ? metadataLengthBytes : 0;
     const frameBytes = headerBytes + creditBytes + lengthBytes + metadataPart + dataPart;
+    // Reserve only the 3-byte length and the header. The payload bytes are written after it.
     const at = this.#buffer.reserve(frameBytes - metadataPart - dataPart + 3);
     const slab = this.#buffer.slab;
     let end = writePrefix(slab, at, frameBytes, stream.id, (payload.type << 10) | flags);
@@ -157,6 +158,7 @@ export class LongPayloads<T extends LongSender> {
     return isLast;
   }
 
+  /** Writes a part of a payload: a large one by reference, a small one by copying it into the slab. */
   #passPart(source: Uint8Array, start: number, length: number): void {
     if (length === 0) return;
     const end = start + length;

@@ -35,7 +35,8 @@ export class Outgoing {
   #isFlushDue = false;
   /**
    * Frames written since the last read. `#framesBefore` is the count of the previous such interval that had any. If
-   * both are 1, writes alternate with reads.
+   * both are 1, single writes alternate with reads, as in one call after another, so a flush need not wait for more
+   * frames.
    */
   #frames = 0;
   #framesBefore = 0;
@@ -95,7 +96,10 @@ export class Outgoing {
     return this.#buffer.isEmpty && this.#long.isEmpty;
   }
 
-  /** True if the whole request of a stream has been written to the connection. */
+  /**
+   * True if the whole request of a stream has been written to the connection. `requestEnd` is the offset in the
+   * connection's output at which it ends, and infinite while part of it is still queued.
+   */
   wasWritten(stream: RsocketStream): boolean {
     return stream.requestEnd <= this.#buffer.writtenBytes;
   }
@@ -197,6 +201,7 @@ export class Outgoing {
   drop(stream: RsocketStream): void {
     const first = stream.longPayloads?.[0];
     if (first === undefined) return;
+    // The first queued payload keeps its request type until its first fragment is written.
     if (first.type !== typePayload) stream.requestEnd = neverWritten;
     this.#long.drop(stream);
   }

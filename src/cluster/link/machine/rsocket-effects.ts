@@ -4,8 +4,8 @@ import type { Setup, SetupRefusal } from './setup.js';
 
 /**
  * Callbacks from the engine, the RSocket state machine of one connection, to its owner (`RsocketLink`), which does the
- * I/O. The methods that the comments below call for, such as `flush` and `shut`, are those of the engine. The callbacks
- * MUST NOT throw, except `onRequest`, where an exception ends only that stream.
+ * I/O. Several of them oblige the owner to call a method of the engine in return, such as `flush` or `shut`. The
+ * callbacks MUST NOT throw, except `onRequest`, where an exception ends only that stream.
  */
 export interface RsocketEffects {
   /**

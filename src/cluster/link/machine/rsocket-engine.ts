@@ -169,6 +169,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   receive(now: MonotonicMs, bytes: Uint8Array): void {
     this.#now = now;
     this.#out.onRead();
+    // Lets readers of the view recognise payloads that come from the same received chunk.
     this.view.chunk = bytes;
     this.view.chunkNumber += 1;
     this.#reader.read(bytes, this);
@@ -195,6 +196,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     const stream = new RsocketStream(this, this.#streams.takeId(), interaction, true);
     stream.sink = sink;
     const credit = isResponse ? 1 : toCredit(request.credit);
+    // `granted` is the number of items that the peer may send.
     stream.granted = credit;
     stream.isReceiving = !isOneWay;
     stream.isSending = interaction === 'channel';
@@ -261,6 +263,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   *endStreams(reason: LinkEndReason): Sliced<void> {
     this.freeze();
     for (const stream of this.#streams.all()) {
+      // A listener may already have ended a later stream, which is then no longer in the table (`isListed`).
       if (stream.isListed) stream.onLinkEnd(reason, !stream.isRequester || this.#out.wasWritten(stream));
       yield;
     }
@@ -322,6 +325,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     if (this.#state === 'open') this.#out.joined(stream, head, rest);
   }
 
+  /** True if sending this data would retain a reference to it instead of copying it. */
   keeps(stream: RsocketStream, data: Uint8Array): boolean {
     return stream.longPayloads !== undefined || this.#out.isLong(emptyBytes, data);
   }
@@ -338,6 +342,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     if (this.#state === 'open') this.#out.cancel(stream);
   }
 
+  /** Cancels a pending request. The comparison of sinks guards against an id that was reused. */
   withdraw({ id, sink }: PendingRequest): void {
     const stream = this.#streams.find(id);
     if (stream?.sink === sink) stream.cancel();
@@ -363,6 +368,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     if (!stream.isSending && !stream.isReceiving && stream.longPayloads === undefined) this.release(stream);
   }
 
+  /** Counts and reports an exception of a sink or an acceptor. */
   caught(error: unknown): void {
     this.counters.callbackFailures += 1;
     this.#effects.onCallbackFailed(error);

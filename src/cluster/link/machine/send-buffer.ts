@@ -125,9 +125,9 @@ export class SendBuffer {
 const flushBytes = 16_384;
 
 /**
- * Replaces `flushBytes` for small frames. They are mostly calls, and this many keep the peer busy for longer than a
- * wake-up takes. Smaller writes would wake it more often, which costs a quarter of the CPU time with a thousand calls
- * in flight.
+ * Replaces `flushBytes` for small frames, which are mostly calls. This many bytes of calls keep the peer busy for
+ * longer than it takes to wake it. Smaller writes would wake it more often, which costs a quarter of the CPU time with
+ * a thousand calls in flight.
  */
 const shortFlushBytes = 32_000;
 const shortFrameBytes = 4096;

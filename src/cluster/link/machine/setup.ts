@@ -40,6 +40,8 @@ export function encodeSetup(setup: Setup): Uint8Array {
   const metadataMime = textToBytes(setup.metadataMime);
   const dataMime = textToBytes(setup.dataMime);
   const hasMetadata = setup.metadata.length > 0;
+  // 12 bytes for the version and the two times, and 2 for the lengths of the MIME types. Lengths of frame and metadata
+  // take 3.
   const frameBytes =
     headerBytes + 12 + 2 + metadataMime.length + dataMime.length + (hasMetadata ? 3 + setup.metadata.length : 0);
   const bytes = new Uint8Array(3 + frameBytes + setup.data.length);
@@ -60,6 +62,7 @@ export function encodeSetup(setup: Setup): Uint8Array {
 /** Reads a SETUP frame; metadata and data are copied. */
 export function decodeSetup(bytes: Uint8Array): Setup | SetupRefusal {
   const reader = new ByteReader(bytes);
+  // Skip the stream id, and below the minor version. The flags are the lower 10 bits after the frame type.
   reader.u32();
   const flags = reader.u16() & 0x3ff;
   const major = reader.u16();

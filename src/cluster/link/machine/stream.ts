@@ -105,10 +105,12 @@ export class RsocketStream implements Stream, IncomingStream {
     this.#send(this.interaction === 'response' ? flagNext | flagComplete : flagNext, metadata, data);
   }
 
+  /** Sends an item whose buffer the caller will reuse. Copies it if the engine would retain it. */
   nextLent(data: Uint8Array): void {
     this.next(emptyBytes, this.#host.keeps(this, data) ? new Uint8Array(data) : data);
   }
 
+  /** Sends `head` and `rest` as one item, without copying them together. */
   nextJoined(head: Uint8Array, rest: Uint8Array): void {
     if (!this.isSending) return;
     this.#useCredit();

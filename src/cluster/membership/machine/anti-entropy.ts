@@ -37,6 +37,7 @@ export interface SyncPeer {
  * reordered: the end of a response can arrive before its content.
  */
 export class AntiEntropy {
+  /** The shared state of the gossip state machine. In it, `self.life` describes this node's current run. */
   readonly #parts: SwimParts;
   readonly #memberStates: MemberStates;
   readonly #outbox: Outbox;
@@ -45,7 +46,7 @@ export class AntiEntropy {
   #nextPullAt: MonotonicMs;
   /** Current interval between requests. It grows while completed requests change nothing. */
   #waitMs: number;
-  /** Time of the next request that is sent without a differing digest, or infinity. */
+  /** Time of the next *eager* request, one that is sent without a differing digest, or infinity if none is planned. */
   #eagerAt = Number.POSITIVE_INFINITY;
   /** End of the period after joining in which this node pulls without waiting for a differing digest. */
   #eagerUntil: MonotonicMs;
@@ -162,7 +163,8 @@ export class AntiEntropy {
     this.#pendingPeer = peer;
     this.#hasResponse = false;
     this.#hashBefore = table.hash;
-    // About four members per leaf. All leaves and the header must fit into one datagram.
+    // Use `2 ** bits` leaves, with about four members each. All leaves and the header must fit into one datagram, so a
+    // small datagram size or an introduction allows fewer.
     const fits = (options.datagramMaxBytes >= 1300 ? leafBitsMax : leafBitsMax - 2) - (introduces ? 1 : 0);
     const bits = Math.max(0, Math.min(fits, Math.ceil(Math.log2(Math.max(1, table.liveCount / 4)))));
     const leaves: number[] = [];
@@ -172,6 +174,8 @@ export class AntiEntropy {
     // responds to the next.
     const own = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
     const sync = { kind: 'sync', bits, leaves } as const;
+    // `share: 1` pads the request to a full datagram, because the size of the response is limited by that of the
+    // request.
     this.#outbox.sendRequest({ ...peer, share: 1 }, introduces ? [own, sync] : [sync, own], out);
   }
 
@@ -211,6 +215,8 @@ export class AntiEntropy {
     const isResponse =
       this.#pendingPeer?.address === peer.address || (peer.slot >= 0 && this.#pendingPeer?.slot === peer.slot);
     if (isResponse) this.#pendingPeer = undefined;
+    // A response from an address that is not listed means that the listed ones cannot be matched, so stop waiting for
+    // them.
     if (isResponse && this.#welcomers.size > 0 && !this.#welcomers.delete(peer.address)) this.#welcomers.clear();
     else this.#welcomers.delete(peer.address);
     if (!this.#caughtUp) this.#expectedCount = Math.max(this.#expectedCount, end.count);
@@ -305,8 +311,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Yields the records of a response. A record contains only what its member stated itself, so a suspicion with a
-   * higher incarnation follows as a separate part.
+   * Yields the records of a response. A record contains only the incarnation (the member's update counter) that the
+   * member announced itself, so a suspicion with a higher one follows as a separate message.
    */
   *#records(slots: readonly number[]): Iterable<RecordMessage | SuspectMessage> {
     const { table } = this.#parts;

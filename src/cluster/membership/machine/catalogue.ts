@@ -37,6 +37,7 @@ export class MemberCatalogue {
   /** The most recently created generation number of each slot, or 0. */
   readonly #latest: number[] = [];
   readonly #freeSlots: number[] = [];
+  /** By generation number. The number 0 is reserved for "none". */
   readonly #generations: (MemberGeneration | undefined)[] = [undefined];
   readonly #generationUses: number[] = [0];
   readonly #freeGenerations: number[] = [];

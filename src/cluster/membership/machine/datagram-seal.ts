@@ -33,6 +33,7 @@ export class DatagramSeal {
   readonly #head = new ByteWriter(64);
   readonly #associatedData = new ByteWriter(64);
   #ringVersion = -1;
+  /** The hint of each key of the ring, in the same order. */
   #hints: readonly number[] = [];
   /** The session with which this node currently encrypts. */
   #own: { readonly id: number; readonly key: Uint8Array; readonly hint: number } | undefined;
@@ -102,6 +103,7 @@ export class DatagramSeal {
     return 'unauthentic';
   }
 
+  /** Decrypts a datagram of a session. Returns `undefined` if it is not authentic. */
   #openWith(session: Session, number: number, bytes: Uint8Array): Uint8Array | 'replay' | undefined {
     if (!session.window.isFresh(number)) return 'replay';
     const associated = this.#associated(bytes.subarray(0, headBytes));

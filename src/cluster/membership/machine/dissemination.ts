@@ -3,7 +3,7 @@ interface Update {
   /** Identifies what the update is about. A newer update with the same subject replaces it. */
   readonly subject: number;
   readonly bytes: Uint8Array;
-  /** Transmissions, including those that `add` counted in advance. */
+  /** Transmissions that count towards the limit: the actual ones plus those that `alreadySent` of `add` has skipped. */
   counted: number;
   /** Actual transmissions. */
   sent: number;
@@ -69,9 +69,11 @@ export class Dissemination {
   }
 
   /**
-   * Queues an update, replacing an older one about the same subject. `alreadySent` is for an update that adds little:
-   * it counts as sent that many times, or as often as the replaced update if that is less. It is then fresh only while
-   * the replaced update would still be.
+   * Queues an update, replacing an older one about the same subject.
+   *
+   * `alreadySent` skips transmissions of an update that adds little information, such as a second accusation of a
+   * suspect. It starts as if it had been sent that many times, or as often as the replaced update if that is less. Such
+   * an update is fresh only while the replaced update would still be.
    */
   add(subject: number, bytes: Uint8Array, alreadySent = 0): void {
     const old = this.#bySubject.get(subject);

@@ -40,6 +40,7 @@ export class GossipOrder {
     return into.length;
   }
 
+  /** Draws a new permutation that covers `capacity` slots. `permute` needs an even number of bits. */
   #widen(capacity: number): void {
     this.#bits = Math.max(2, this.#bits);
     while (1 << this.#bits < capacity) this.#bits += 2;

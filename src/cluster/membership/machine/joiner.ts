@@ -10,9 +10,11 @@ import type { Outbox } from './outbox.js';
 import type { SwimParts } from './swim-parts.js';
 
 export interface JoinerDeps {
+  /** The shared state of the gossip state machine. Here and in messages, `life` is a generation. */
   readonly parts: SwimParts;
   readonly memberStates: MemberStates;
   readonly outbox: Outbox;
+  /** Fetches the members of other nodes. */
   readonly antiEntropy: AntiEntropy;
   readonly now: MonotonicMs;
   /** Returns a sequence number for a ping, which its response echoes. */
@@ -100,6 +102,7 @@ export class Joiner {
     const { name } = join.life;
     const inTable = this.#phase === 'up' ? this.#findKnown(name) : this.#findKnownExceptSelf(name);
     const known = inTable ?? this.#findForgottenGeneration(join.life);
+    // -1: the receiver has no slot (index) in the member table.
     this.#deps.outbox.toAddress(from, -1, [{ kind: 'welcome', nonce: join.nonce, count, hash, known }], out);
   }
 
@@ -158,11 +161,12 @@ export class Joiner {
     return this.#phase === 'up' || this.#phase === 'leaving';
   }
 
-  /** True while this node refutes accusations. */
+  /** True while this node is up, and therefore refutes reports that it is suspect or has failed. */
   get isUp(): boolean {
     return this.#phase === 'up';
   }
 
+  /** `known` is what the seed knows about this node's name, or `undefined` if the name is new to it. */
   #onWelcomeWhileJoining(now: MonotonicMs, peer: SyncPeer, { known }: WelcomeMessage, out: SwimEffects): void {
     this.#welcomer = peer;
     if (this.#check.isRunning) return;
@@ -185,6 +189,7 @@ export class Joiner {
     const { known } = welcome;
     const { life, incarnation } = parts.self;
     if (known?.epoch === life.epoch) {
+      // Refute with a higher incarnation, the update counter within a generation.
       if (known.status !== 'alive' && known.incarnation >= incarnation) memberStates.refute(known.incarnation);
     } else if (known !== undefined && known.epoch > life.epoch) {
       this.onLaterOwnGeneration(now, { ...life, epoch: known.epoch, address: known.address }, out);
@@ -198,6 +203,10 @@ export class Joiner {
     this.#deps.antiEntropy.pullFirst(now, peer, out);
   }
 
+  /**
+   * Applies the result of the name check. `silent` means that the other node with this name did not respond. Returns
+   * false if there is no result.
+   */
   #applyNameVerdict(now: MonotonicMs, verdict: NameVerdict | undefined, out: SwimEffects): boolean {
     if (verdict === undefined) return false;
     const { other, kind } = verdict;

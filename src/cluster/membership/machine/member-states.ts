@@ -105,6 +105,8 @@ export class MemberStates {
       this.#accuse(now, slot, { kind: 'suspect', ...report, refused }, out);
       const suspicion = this.#parts.suspicions.find(slot);
       if (suspicion === undefined) return;
+      // `own` records that this node's probe failed too. The notice tells the suspect directly, so that it can refute.
+      // `countRemover` lets another member's `failed` verdict count as a second refused connection.
       suspicion.own = true;
       this.#parts.suspectNotices.schedule(suspicion);
       this.#parts.suspicions.countRemover(suspicion, self.life.name);
@@ -124,6 +126,7 @@ export class MemberStates {
     const suspicion = suspicions.find(slot);
     if (suspicion === undefined) return;
     suspicion.extendableMs = 0;
+    // The suspicion already has all the confirmations that can shorten it.
     if (suspicion.accusers.length > suspicion.times.confirmations) return;
     // Queue this node's accusation again: only one update is queued per member, so simultaneous accusations can
     // displace each other.
@@ -148,6 +151,7 @@ export class MemberStates {
     this.#accuse(now, slot, { kind: 'suspect', ...report, refused: false }, out);
     const suspicion = suspicions.find(slot);
     if (suspicion === undefined) return;
+    // `remover` is the member that has declared the suspect failed. Unknown names do not count.
     if (table.findSlot(report.from) >= 0) suspicion.remover = report.from;
     suspicions.countRemover(suspicion, self.life.name);
     if (isConfirmed(now, suspicion, this.#parts)) {
@@ -178,6 +182,7 @@ export class MemberStates {
   tick(now: MonotonicMs, out: SwimEffects): void {
     const { suspicions, table, self, counts } = this.#parts;
     for (const suspicion of suspicions.takeDue(now)) {
+      // A suspicion is extended while this node receives nothing at all, which points to its own network.
       if (isExtended(now, suspicion, this.#parts)) {
         counts['suspicion-held'] += 1;
         suspicions.delay(suspicion, after(now, this.#parts.options.gossipPeriodMs));
@@ -297,6 +302,7 @@ export class MemberStates {
     table.put(life, incarnation);
     if (known.metadataVersion !== life.metadataVersion) this.#requestMetadata(slot);
     this.#spread(slot);
+    // The member has returned without a restart, so declaring it failed was wrong. Remember that.
     if (before === 'failed') this.#parts.wrongVerdicts.add(now, slot);
     if (before === 'failed' || before === 'left') {
       this.#changedAt = now;
@@ -374,6 +380,7 @@ export class MemberStates {
     const subject = { slot, incarnation: message.incarnation };
     const suspicion = suspicions.start(now, subject, {
       members: table.liveCount,
+      // A member that was wrongly declared failed a short time ago gets the longest timeout.
       isPatient: this.#parts.options.patientAfterReturn && this.#parts.wrongVerdicts.isRecent(now, slot),
     });
     if (isKnown) suspicions.confirm(suspicion, message.from, message.refused);
@@ -405,7 +412,7 @@ export class MemberStates {
    */
   #countedTransmissions({ from, refused }: SuspectMessage): number {
     const { options, gossip, table, self } = this.#parts;
-    // A second refusal ends a suspicion within half a second, so it counts as a full update.
+    // Two reports of a refused connection end a suspicion within half a second, so such a report skips nothing.
     if (refused || from === self.life.name || options.confirmationFactor >= options.retransmitFactor) return 0;
     const transmissions = gossip.transmissions(table.liveCount);
     return Math.floor(transmissions * (1 - options.confirmationFactor / options.retransmitFactor));
