@@ -86,20 +86,24 @@ export class CompiledCapacity {
     }
     let [all, own] = [0, 0];
     const count = (share: Share, of: string | undefined): void => {
+      // The new version replaces the rule of the same name, so that rule's heap counts as free.
       if (of === name) return;
       all += share.bytes;
       if (share.tenant === tenant) own += share.bytes;
     };
     this.#checked.forEach((share, of) => count(share, of));
+    // A rule that is both running and checked counts once, with the larger of its two sizes.
     for (const [of, share] of this.#running) {
       count({ tenant: share.tenant, bytes: Math.max(0, share.bytes - (this.#checked.get(of)?.bytes ?? 0)) }, of);
     }
+    // Bytes that other drafts of the same rule have reserved.
     let versionBytes = 0;
     for (const draft of this.#drafts) {
       if (draft === rule) continue;
       count({ tenant: draft.tenant, bytes: draft.bytes }, undefined);
       if (draft.name === name) versionBytes += draft.bytes;
     }
+    // The operator has a limit for each rule, and a tenant has one for all its rules together.
     const ownFree =
       tenant === undefined
         ? shareOfHeap('oneCompiledRule', this.#heapLimitBytes)
@@ -109,6 +113,7 @@ export class CompiledCapacity {
     return Math.max(free, (this.#running.get(name)?.bytes ?? 0) - versionBytes, 0);
   }
 
+  /** Reserves `bytes` for a validated rule, until it starts or `checkedMs` has passed. */
   onChecked({ name, tenant }: Named, bytes: number): void {
     this.#last = undefined;
     this.#checked.delete(name);

@@ -37,6 +37,7 @@ export function createEventEvaluator(
     }
     return where === undefined || where(event ?? given) === true;
   };
+  // The `meter` counts evaluation steps, which lets the scheduler pause a long evaluation.
   return scheduler === undefined || rule.meter === undefined
     ? run
     : scheduler.makePausable(rule.meter, { steps: 0, run });
@@ -64,8 +65,8 @@ export function findKey(rule: CompiledRule, event: RuleMessage): string | undefi
 }
 
 /**
- * Evaluates `each`, the expression for the key. A tenant's key is copied, because a substring of the topic would retain
- * the whole topic in memory.
+ * Evaluates `each`, the expression for the key. The key of a tenant's rule, which has a `budget`, is copied, because a
+ * substring of the topic would retain the whole topic in memory.
  */
 function keyOf({ each, budget }: CompiledRule, event: RuleMessage): string {
   const key = each?.(event) ?? singleKey;

@@ -87,6 +87,7 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
     // A receiver starts before the rules whose alarms it gets.
     stage: 'storage',
     check: (document) => void documentToSettings(document, findReach(host, document)),
+    // `findLoss` describes the data that applying a change would delete.
     findLoss: ({ before, after }) => before && toLoss(before, after === undefined ? ['any messages that wait'] : []),
     start: async (first) => {
       const { name, tenant } = first;
@@ -99,7 +100,8 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
           receiver.update(documentToSettings(document));
           mailError = await findMailError([document.texts]);
         },
-        // Only tenants see failed deliveries here. The operator gets a health warning instead.
+        // `trouble` is the error shown in the status of the resource. Only tenants see failed deliveries here. The
+        // operator gets a health warning instead.
         trouble: () => mailError ?? (tenant === undefined ? undefined : receiver.queue.findSendError()),
         stop: (reason) => receiversOf(host).stop(name, reason === 'removed'),
       };
@@ -108,8 +110,8 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
 }
 
 /**
- * Describes the data that a change loses. A tenant's state is deleted immediately, because it is in memory and would
- * not count against any quota.
+ * Describes the data that a change loses. `limits` is undefined if the data is deleted immediately. That is so for a
+ * tenant's state, because it is in memory and would not count against any quota.
  */
 function toLoss({ tenant }: ResourceDocument, texts: readonly string[]): DataLoss {
   return { texts, limits: tenant === undefined ? {} : undefined };
@@ -123,6 +125,8 @@ async function findRuleLoss(
   if (after === undefined) return toLoss(before, ['its state, and any events and messages that wait']);
   const { clock } = host.parts;
   const language = { ...serveRules(host).language, ...host.options.resources, findModel: undefined };
+  // Returns a fingerprint of what the rule's state means, or `undefined` for a stateless rule. A change of it resets
+  // the state.
   const readStateShape = async (document: ResourceDocument): Promise<string | undefined> => {
     const compile = () => finishWithPauses(compileDocument(document, clock, language), createYield(clock));
     const { role, plan } = await withYaml(clock, document.source, compile);
@@ -292,6 +296,7 @@ function* compileSource(
   throw new ClusterError('invalid-options', details.map(({ message }) => message).join('; '), { details });
 }
 
+/** Parses each lookup table of the rule, so that an invalid one throws now. Returns the rule. */
 function checkTables(document: ResourceDocument, rule: CompiledRule): CompiledRule {
   for (const { kind, source, keyText } of rule.joins) if (kind === 'table') tableOf(document, source, keyText);
   return rule;

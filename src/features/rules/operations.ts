@@ -43,7 +43,10 @@ type Paused = Pick<RuleInfo, 'nodes' | 'missing'>;
 const list = defineWire(rules, 'list', call<ClusterInput<{ after?: string; limit?: number }>, RulePage>(idempotent));
 const info = defineWire(rules, 'info', call<ClusterInput<{ name: string; key?: string }>, RuleInfo>(idempotent));
 const pause = defineWire(rules, 'pause', call<ClusterInput<{ name: string; paused: boolean }>, Paused>(idempotent));
-/** At most 200 entries a second from each node. A node of an earlier release ignores `summary`, so its entries have no `count`. */
+/**
+ * The live trace of a rule: at most 200 entries a second from each node. A node of an earlier release ignores
+ * `summary`, so its entries have no `count`.
+ */
 const tap = defineWire(rules, 'tap', stream<ClusterInput<{ name: string; summary?: boolean }>, RuleActivity>());
 
 const alarms = {
@@ -73,7 +76,12 @@ const changeAlarm = {
 } as const;
 const alarmFlags = fields({ by: flag('--by <NAME>', 'who does it (default: the user of this shell)'), note });
 
-/** The rule and alarm operations of the command line, the HTTP API and the built-in services. */
+/**
+ * The rule and alarm operations of the command line, the HTTP API and the built-in services. In each declaration,
+ * `right` is the required permission, `wire` the service method, and `tenants` translates the names for a tenant's
+ * call. `answer` handles an HTTP request, `relay` calls the service method for a command that uses a login, and
+ * `differs` says how the HTTP endpoint differs from the commands.
+ */
 export const operations = [
   defineGroup('rule', 'try rule files, and inspect and pause running rules'),
   defineOperation({
@@ -322,6 +330,7 @@ function showAllowed<Result>(result: Result, { caller }: OperationRequest): Resu
   return caller.allows('manage', 'rules') ? result : JSON.parse(toJson(result), hideDetails);
 }
 
+/** The kinds of flow boxes whose text any viewer may see. */
 const visibleKinds: ReadonlySet<unknown> = new Set(['from', 'where', 'key', 'everyMs', 'window', 'alarm', 'to']);
 
 /**
@@ -353,7 +362,9 @@ function followRule(input: WireInput<typeof tap>, { node, caller }: OperationReq
   return new Live(async (send, cancel) => {
     let count = 0;
     for await (const activity of follow(node.rpc, tap, input, { cancel })) {
+      // Check for each entry, because the permission may be revoked while the stream is open.
       caller.require('manage', 'rules');
+      // `send` returns false while the client is too slow. The dropped entries are counted, and reported as `left-out`.
       if (count > 0 && send(toMessage('left-out', { count }))) count = 0;
       if (!send(toMessage('activity', activity))) count += 1;
     }
@@ -368,6 +379,7 @@ async function pauseRule({ call: ask, print }: GuestCommandRuntime, name: string
   }
 }
 
+/** `missing` lists the nodes that did not respond. */
 function noteMissing({ terminal }: CommandRuntime, { missing }: Pick<RulePage, 'missing'>): void {
   if (missing.length > 0) terminal.note(`${missing.join(', ')} did not answer, so rules and counts may be missing`);
 }

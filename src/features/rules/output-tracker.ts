@@ -35,6 +35,7 @@ export class OpenStep implements Live<OpenStep> {
   readonly sinceMs: number;
   /** True if the last attempt was rejected because the target is full. */
   isFull = false;
+  /** The links and the membership flag of the intrusive `LiveList`. */
   liveNext: OpenStep | undefined = undefined;
   livePrevious: OpenStep | undefined = undefined;
   isLive = false;
@@ -125,8 +126,10 @@ export class OutputTracker {
         const [result] = await Promise.allSettled([running]);
         if (result.status === 'fulfilled') return true;
         const error = ClusterError.from(result.reason, 'internal');
+        // A permanent rejection also settles the output.
         if (!this.#isRetryable(target, error)) return true;
         step.isFull = error.code === 'disk-full';
+        // Outputs for the same target wait for their retries in a shared queue.
         if (!cancel.cancelled) await (place ??= joinRetries(this.#deps, target)).wait(isAtLimit(error));
         if (cancel.cancelled) return false;
       }
@@ -137,7 +140,7 @@ export class OutputTracker {
   }
 
   #isRetryable({ kind, name }: StepTarget, { code }: ClusterError): boolean {
-    // A bridge also gives `not-found` while all its nodes are down.
+    // A bridge also gives `not-found` while all its nodes are down, so retry as long as the target may still exist.
     if (code === 'not-found') return this.#deps.sinks.mayBeListed(kind, name);
     // A bridge times out only after it has queued the message. A stream may not have the record, and deduplicates by
     // id, so a retry is safe.

@@ -125,6 +125,8 @@ export class RuleFile {
     for (const { pos, message, code } of document.tree.errors) {
       const place = document.placeAt(pos[0]);
       const line = document.text.slice(lineStarts[place.line - 1], lineStarts[place.line]).slice(0, 1000);
+      // Detect the usual causes: a value that begins with `!`, text after a quoted string, or an unquoted `: ` or
+      // `{...}`.
       const needsQuotes =
         code !== 'DUPLICATE_KEY' && /: +(!|"[^"]*" *[^\s,}]|[^\s{['"].*: )|[\w/]\{.*\}.*[}\]]|: +\{[\w.]+\}/.test(line);
       const expected = needsQuotes

@@ -34,6 +34,7 @@ interface MonitorDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly host?: {
+    /** The node's health warnings. */
     readonly concerns?: Pick<NodeHealth, 'raise' | 'addCheck'>;
     readonly logAtDevice?: (device: string, text: string) => void;
   };
@@ -51,6 +52,7 @@ interface Failures {
   readonly removeCheck: Unlisten | undefined;
 }
 
+/** Errors of steps whose messages have been queued for a retry. */
 const queuedErrors = new WeakSet<Error>();
 
 const warnEveryMs = 3_600_000;
@@ -139,7 +141,10 @@ export class RuleMonitor {
     this.#deps = deps;
   }
 
-  /** Counts an event under its outcome. */
+  /**
+   * Counts an event under its outcome. `out` means that it caused an output, and `held` that it was accepted into the
+   * rule's state without one.
+   */
   ended(outcome: RuleOutcome, message: RuleMessage): void {
     const { counters } = this;
     counters.in += 1;
@@ -208,7 +213,10 @@ export class RuleMonitor {
     );
   }
 
-  /** Reports that the rule cannot read the current state of its devices. Returns a function that clears the report. */
+  /**
+   * Reports that the rule cannot read the latest values of its devices, which it evaluates when it starts. Returns a
+   * function that clears the report.
+   */
   reportPresentStateError(error: unknown): () => void {
     const { logger, host } = this.#deps;
     const text = `the present state cannot be read, so alarms may be missing; the rule retries: ${withoutCode(errorText(error))}`;
@@ -487,6 +495,7 @@ export class RuleMonitor {
     if (this.#failures === undefined) return [];
     const [{ events, actions, topics }, nowMs] = [this.#failures, this.#deps.clock.now()];
     const { length } = topics.list(nowMs);
+    // If many topics fail and no event has ever succeeded, the problem is in the rule and not in some devices.
     const ofSome = length === 0 ? [] : [length > namedMax && !this.#hasEvaluated ? 'events' : someDevicesLabel];
     return [
       ...(events.isFailing(this.counters.in, nowMs) ? ['events'] : ofSome),
@@ -537,5 +546,6 @@ function findStepStack(thrown: unknown): LogFields {
   if (!(thrown instanceof ClusterError)) return thrownToStack(thrown);
   // A nested step wraps the error to prepend its path.
   const own = thrown.cause instanceof ClusterError ? thrown.cause : thrown;
+  // The error merely wraps what the step threw if both have the same message.
   return withoutCode(own.message) === errorText(own.cause) ? thrownToStack(own) : {};
 }

@@ -68,6 +68,7 @@ export function buildForEvents(
       monitor.outputFailed(error, message, isReplaced?.());
       if (failed.has(message.captures)) return;
       failed.add(message.captures);
+      // The event was counted as `out` before its actions ran, so move it to the outcome that it really had.
       counters.out -= 1;
       counters[findMissingField(error) === undefined ? 'failed' : 'filtered'] += 1;
     },

@@ -145,6 +145,7 @@ export class RuleReader {
     const deferred = new DeferredExpressions();
     const weight = new RuleWeight(rule.scope.secrets.heap, (expected, found) => rule.refuse(expected, found));
     const attributesReader = new AttributesReader();
+    // `later` defers the compilation of expressions, and `offered` makes device attributes available to them.
     const source = this.#readSource(rule, given, weight, { later: deferred, offered: attributesReader });
     if (source === undefined) return undefined;
     const { from, total, patterns } = source;

@@ -13,12 +13,13 @@ import type { KeyedRule } from './state/keyed-rule.js';
 
 /**
  * Runs rules on this node, together with the other nodes that have loaded the same rules. Every node subscribes with
- * the rule's name as its group, so each event goes to one of them. The publisher chooses the oldest node (`one`), or a
- * node by the event's key (`spread`). When that node is suspected, leaves or dies, the next event goes to another one.
- * There is no election to wait for.
+ * the rule's name as its group, so each event goes to one of them. Depending on the rule's `placement`, the publisher
+ * chooses the oldest node (`one`), or a node by the event's key (`spread`). When that node is suspected, leaves or
+ * dies, the next event goes to another one. There is no election to wait for.
  *
- * A stateful rule forwards each event to the owner of its key. Events that are in flight to a node, or in its queue,
- * can be lost if it fails. That does not apply to events that await their acknowledgement: see `RuleSink`.
+ * A stateful rule keeps its state per key, such as a device id, and forwards each event to the node that owns its key.
+ * Events that are in flight to a node, or in its queue, can be lost if it fails. That does not apply to events that
+ * await their acknowledgement: see `RuleSink`.
  */
 export class RuleRunner implements Startable {
   readonly partName = 'rules';
@@ -86,6 +87,7 @@ export class RuleRunner implements Startable {
 
   /** The rules with an alarm, by name. */
   alarmRules(): readonly (readonly [string, KeyedRule])[] {
+    // `keyed` holds the state of a stateful rule.
     return this.#rules.flatMap(({ rule, keyed }) => (keyed && rule.plan.alarm ? [[rule.name, keyed] as const] : []));
   }
 

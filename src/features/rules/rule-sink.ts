@@ -84,6 +84,7 @@ export class RuleSink {
       const { headers, source } = delivered;
       const shared = new SharedEvent(delivered.topic, delivered.value, { headers, source, expiresAt: undefined });
       const event = filter.hasCaptures ? new OwnEvent(shared, delivered.value, filter.patterns) : shared;
+      // Only an event from the backlog has a time.
       if (delivered.timeMs !== undefined) {
         return this.#takeAt(event, delivered.id, delivered.timeMs, role !== undefined);
       }

@@ -51,6 +51,7 @@ export interface DryRunEvent {
 export interface DryRunDevice {
   readonly labels?: Readonly<Record<string, string>>;
   readonly settings?: Readonly<Record<string, unknown>>;
+  /** The desired values of the device. */
   readonly wanted?: Readonly<Record<string, unknown>>;
   readonly latest?: Readonly<Record<string, unknown>>;
 }

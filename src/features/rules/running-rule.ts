@@ -257,7 +257,10 @@ export class RunningRule {
 
   // The stages of an event. Those that a queue calls are fields, so that passing them creates no closure.
 
-  /** Stage 1. A paused rule does not load the device of an event that it will drop. */
+  /**
+   * Stage 1. A paused rule does not load the device of an event that it will drop. `isOwn`, which all stages pass on,
+   * means that this node created the id and has sent it nowhere else.
+   */
   readonly #receive: TakeEvent = (event, id, isOwn) =>
     this.#attributes && !this.#isPaused
       ? this.#attributes.admit(this.#schedule, event, id, isOwn)
@@ -353,6 +356,7 @@ export class RunningRule {
     } else this.monitor.counters.paused += 1;
   }
 
+  /** `facts` holds the device attributes, if the rule reads them. */
   #toEvent(given: BusEvent & Pick<RuleEvent, 'facts'>): RuleEvent {
     const { topic, value, headers, source, facts } = given;
     const captures = this.rule.capturesOf(given);
@@ -370,6 +374,7 @@ export class RunningRule {
     }
     const mayRun = (): boolean => {
       if (quota.budget.isLowFor('event') || this.#isFull()) return false;
+      // `hasBusySteps` is true while the running actions of the tenant use much of their memory quota.
       return this.#processor.kind === 'stateful' || !quota.hasBusySteps(this.#processor.runningCount);
     };
     const run = (event: BusEvent): void => void this.#completeAttributes(event);
@@ -380,6 +385,7 @@ export class RunningRule {
   #createReplication({ sinks, clock, isPlain }: RuleRunnerDeps, quota: TenantQuota | undefined): Replication {
     if (sinks === undefined) return { kind: 'standalone' };
     const sink = new RuleSink(sinks, this.rule.name, this.#receive, quota?.idTables.create(clock));
+    // `isPlain` means that this node runs without replication.
     if (isPlain === true) return { kind: 'unreplicated', sink };
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     const deps = { sinks, clock, cancel: this.#cancel, tenant: quota?.budget.tenant, refused };
@@ -452,6 +458,8 @@ export class RunningRule {
     this.#switchAttributes(old.rule, next);
     monitor.forgetFailures();
     monitor.note = undefined;
+    // `shape` is a hash of the fields that determine what the state means. `reset(0)` only logs that the state starts
+    // again, and counts no keys.
     if (oldState !== undefined && (!keepsState || old.rule.plan.shape !== next.plan.shape)) monitor.reset(0);
     this.#switchInputs(oldProcessor, cluster);
     await Promise.all([clearing, keepsState ? oldState?.state.reload(next.plan) : oldState?.erase()]);

@@ -19,6 +19,7 @@ type ListAlarms = (query: AlarmQuery) => Promise<AlarmPage>;
 export interface AlarmFilter {
   readonly device?: string | undefined;
   readonly severity?: AlarmSeverity | undefined;
+  /** Selects acknowledged alarms or, if false, unacknowledged ones. */
   readonly seen?: boolean | undefined;
 }
 
@@ -63,6 +64,7 @@ async function selectPage(
   const { rule, after = '', limit = 100 } = query;
   const own: Alarm[] = [];
   const [size, { decodedBytes }] = [new PageSize(), heapToCapacity(readHeapLimit())];
+  // `partial` means that alarms may be missing, and `moving` that some are on their way to another node.
   const state: { total: number; partial: boolean; moving?: true } = { total: 0, partial: false };
   let last: Alarm | undefined;
   for await (const { alarms, partial, moving } of eachPage((from) => list({ rule, after: from, limit: 1000 }))) {

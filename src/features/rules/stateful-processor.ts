@@ -85,6 +85,7 @@ export class StatefulProcessor {
       // registry it is unknown whether there is one, and only a strict rule then assumes so.
       hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
       findTimeMs: (id) => sink?.findTimeMs(id),
+      // True while accepted events wait for their device attributes.
       holdsTaken: () => attributes()?.holdsTaken === true,
       complete: (taken) =>
         attributes() === undefined ? taken.event : attributes()?.completeForwarded(taken, this.keyed),
@@ -139,6 +140,7 @@ export class StatefulProcessor {
     if (host?.eachPresent === undefined) return;
     const { alarm, isOfDevices } = rule.plan;
     const uptime = alarm !== undefined && isOfDevices ? host.openUptime?.() : undefined;
+    // Cluster downtime must not count toward `for` or `silent`, so the uptime has to survive a restart.
     if ((alarm?.forMs ?? alarm?.silentMs) !== undefined) uptime?.persist();
     const sources = { eachPresent: host.eachPresent, readReports: host.readReports, uptime, facts: attributes() };
     this.#present = new PresentState(

@@ -72,7 +72,7 @@ export class StatelessProcessor {
     return this.#parts.replication.kind === 'replicated' && role === undefined && mayWait;
   }
 
-  /** Joins placement if the next version is the first that stores events. */
+  /** Opens the replicated store, if the next version is the first that stores events. */
   prepare(next: CompiledRule, cluster: RuleCluster | undefined): void {
     if (this.#storedEvents !== undefined || !this.storesEvents(next)) return;
     const run: RunActions = (event) => {
@@ -134,9 +134,12 @@ export class StatelessProcessor {
   #checkCapacity({ headers }: RuleEvent): void {
     const { deps, options, tenancy } = this.#parts;
     const { oldest } = this.#openSteps;
+    // The oldest `stream` or `bridge` action is stuck for another reason than a full target.
     if (oldest?.isFull === false && deps.clock.now() - oldest.sinceMs >= stuckAfterMs) {
       throw new ClusterError('overloaded', `its step waits for ${oldest.target.kind} ${oldest.target.name}`);
     }
+    // A factor from 1 to 2 for the limits. It grows with each rule that the event has passed, so that rules that feed
+    // each other cannot deadlock.
     const fillMax = findFillMax(headers);
     const areTargetsBehind =
       this.#load.storing >= options.queueMax * fillMax ||

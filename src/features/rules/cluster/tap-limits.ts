@@ -42,6 +42,7 @@ export function createExcerpt({ clock, shorten, send }: TapParts): TapLimit {
  * counted as `omitted`.
  */
 export function createSummary({ clock, shorten, send }: TapParts): TapLimit {
+  // The entries of the current second, by step and then by outcome.
   const steps = new Map<string, Map<string, { readonly first: RuleActivity; count: number }>>();
   let [size, omitted] = [0, 0];
   let cancelTimer: (() => void) | undefined;

@@ -26,8 +26,10 @@ const watchesOf = perNode('memory of the rules of tenants', () => new Map<string
 /**
  * Connects the quota of a tenant's rules on this node with the tenant's settings and with monitoring. It applies the
  * memory limit (`ruleMax`) and the suspension of the tenant, exports the memory use as metrics, and warns of overflows
- * and of steps that are stuck. Calls are reference-counted: this ends when every caller has called the returned
- * function.
+ * and of steps that are stuck.
+ *
+ * Each running rule of the tenant calls this once, and calls the returned function when it stops. The monitoring ends
+ * with the last rule.
  */
 export function limitTenantMemory(node: HostNode, tenant: string): () => void {
   const watches = watchesOf(node);
@@ -43,8 +45,11 @@ export function limitTenantMemory(node: HostNode, tenant: string): () => void {
 }
 
 function startWatch({ parts }: HostNode, tenant: string): () => void {
+  // The quota has one account for each `part` of the memory. Its `overCount` is the number of items that were refused
+  // or evicted because the account was full.
   const quota = TenantQuota.of(Budget.of(parts.clock, tenant));
   quota.findBytesMax = () => parts.access.findTenant(tenant)?.ruleBytesMax ?? defaultRuleBytes;
+  // A tenant has a `phase` only while it is blocked, and its rules are suspended for that time.
   const unlisten = parts.access.whenTenants(() =>
     quota.suspension.set(parts.access.findTenant(tenant)?.phase !== undefined),
   );

@@ -50,12 +50,13 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
  */
 function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
   return {
+    // A sink registers for the topics that match `patterns`, and gets each such event through `take`.
     claim: ({ patterns, take, ...sink }) =>
       sinks.claim({
         ...sink,
         patterns: toClusterPatterns(tenant, patterns),
         // Tenants have no disk quota, so the reports for a stuck rule are not stored in a backlog stream. They are
-        // queued within `ruleMax`, and then apply backpressure to the tenant's own devices.
+        // queued within the tenant's memory limit (`ruleMax`), and then apply backpressure to the tenant's own devices.
         takesBacklog: undefined,
         take: (event) => {
           const topic = findOwnTopic(tenant, event.topic);
@@ -72,8 +73,8 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
 type LimitRequest = <Result>(request: LimitedRequest, send: () => Promise<Result>) => Promise<Result>;
 
 /**
- * Wraps the services with the restrictions of a tenant. Receivers pass no `limit`, so that an alarm never waits behind
- * the requests of rules.
+ * Wraps the services with the restrictions of a tenant. `limit` queues the outgoing requests of the tenant's rules.
+ * Receivers, which deliver alarms to people, pass no `limit`, so that an alarm never waits behind those requests.
  */
 export function toTenantServices(
   services: RuleServices,
@@ -104,7 +105,8 @@ export function toTenantServices(
     command: ({ product, id }, ...rest) => services.command({ product: toClusterName(tenant, product), id }, ...rest),
     append: async (stream, event) =>
       services.append(toClusterName(tenant, stream), { ...event, topic: toClusterTopic(tenant, event.topic) }),
-    // This map is safe to share, because its keys begin with the cluster name of the rule.
+    // The map in which `notify` steps record when they last sent a message is safe to share, because its keys begin
+    // with the cluster name of the rule.
     map: (name) => (name === repeatLimitMap ? services.map(name) : refuse('write a shared map')),
     fetch: async (request, cancel) => {
       // The header could select another virtual host on an allowed server.

@@ -8,6 +8,7 @@ import { escapeControls } from '../../../base/log-text.js';
 /** Formats an alarm for the terminal, with one further line per delivery. */
 export function alarmToLine(alarm: Alarm, displayName?: string): string {
   const { rule, key, severity, active, seen, by, raisedMs, escalation, muted } = alarm;
+  // `seen` means that a user has acknowledged the alarm.
   const state = active ? (seen ? 'seen' : pc.red('unseen')) : 'cleared';
   const who = by === undefined ? '' : ` by ${escapeControls(by)}`;
   const since = `since ${timeToText(raisedMs)}`;
@@ -22,6 +23,7 @@ export function alarmToLine(alarm: Alarm, displayName?: string): string {
 }
 
 function toCause(alarm: Alarm): string {
+  // The value is shown only if it adds information to the alarm's reason.
   const value = addsToReason(alarm) && (findValueText(alarm.value) ?? toJson(alarm.value)).slice(0, 200);
   return escapeControls([findReasonText(alarm), value].filter(Boolean).join('  '));
 }
@@ -41,7 +43,7 @@ export function receiverToLine({ name, type, state, waiting, failures, error }: 
   return parts.filter(Boolean).join('  ');
 }
 
-/** Formats a mute for the terminal. */
+/** Formats a mute, which suppresses the notifications of matching alarms for a time, for the terminal. */
 export function muteToLine(mute: Mute): string {
   const { id, fromMs, untilMs, by, note } = mute;
   const names = (['tenant', 'rule', 'device', 'product', 'label'] as const).filter((name) => mute[name] !== undefined);

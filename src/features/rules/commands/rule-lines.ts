@@ -7,6 +7,7 @@ import { valueToText } from '../cluster/value-text.js';
 import type { RuleKeyInfo } from '../api/rule-state.js';
 import { escapeControls } from '../../../base/log-text.js';
 
+/** The counters for what became of an event. Together they add up to the counter `in`. */
 const outcomes = ['filtered', 'throttled', 'held', 'late', 'failed', 'out'];
 
 /** Formats counters: first the sum, as `in 5 = held 3 + out 2`, and then the other counters that are not 0. */
@@ -31,7 +32,7 @@ export function rowToLines({ name, nodes, pausedOn, counters, lastError, hint }:
   return hint === undefined ? lines : [...lines, pc.yellow(`  hint: ${hint}`)];
 }
 
-/** Formats a rule with its flow, for `rule info`. */
+/** Formats a rule for `rule info`. Its flow is a tree of boxes: the stages that an event passes, and the actions. */
 export function infoToLines(info: RuleInfo): string[] {
   const { stages, actions, onFailure } = info.flow;
   return [
@@ -42,7 +43,7 @@ export function infoToLines(info: RuleInfo): string[] {
   ];
 }
 
-/** Formats the state that a rule has for one key. */
+/** Formats the state that a rule has for one key, such as one device. */
 export function stateToLines({ timers, windows, alarm, previous, published, pending }: RuleKeyInfo): string[] {
   const values = Object.entries({ alarm, previous, published }).filter(([, value]) => (value ?? null) !== null);
   return [
@@ -53,8 +54,9 @@ export function stateToLines({ timers, windows, alarm, previous, published, pend
   ].map((line) => escapeControls(line));
 }
 
-/** Formats one entry of a dry run or a tap. */
+/** Formats one entry of a dry run or a tap (the live trace of a running rule). */
 export function activityToLine(activity: RuleActivity): string {
+  // The slice is the time of day, with milliseconds.
   const head = [timeToText(activity.atMs).slice(11, 23), activity.node].filter(Boolean).join(' ');
   const why = 'why' in activity ? ` (${activity.why})` : '';
   return `${pc.dim(head)} ${escapeControls(describe(activity) + why)}`;

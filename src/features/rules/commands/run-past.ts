@@ -23,15 +23,15 @@ export interface PastInput {
 }
 
 /**
- * The longest deadline that a node allows. A command can use it because it does not go through a proxy, unless it uses
- * a login.
+ * The longest deadline that a node allows. It is the default when the command talks to a node directly. With a login,
+ * the request may pass an HTTP proxy that would time out, so the node's shorter default applies.
  */
 const commandDeadlineMs = 600_000;
 
 /**
  * Implements `rule try --from` and `rule fill`: a node replays the stored readings of devices through a rule file, and
- * this prints the result. `wire` is the service method to call. The first only compares the alarms of the file
- * (`edited`) with those of the running rule (`stored`), and the second stores the readings that the rule derives.
+ * this prints the result. `wire` is the service method to call. `rule try` only compares the alarms of the file
+ * (`edited`) with those of the running rule (`stored`). `rule fill` stores the readings that the rule derives.
  *
  * Exits with code 1 if an event or an action failed, and throws if the run did not reach its end.
  */
@@ -41,6 +41,7 @@ export async function runPast(
   input: PastInput,
 ): Promise<void> {
   const { file, from, to, zone, only = [], rule } = input;
+  // `work.typed` lists the flags that the user has passed.
   const isTyped = work.typed.some(({ flag }) => flag === 'timeout');
   const deadlineMs = isTyped ? work.timeoutMs : work.usesLogin() ? undefined : commandDeadlineMs;
   const more = withoutUndefined({ to, zone, rule, deadlineMs, devices: only.length === 0 ? undefined : only });

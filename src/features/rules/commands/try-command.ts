@@ -6,13 +6,15 @@ import { pastFlags } from '../dry-run/past-operations.js';
 import { tryPastWire } from '../dry-run/past-wires.js';
 import type { tryRules } from './try-rules.js';
 
-/** Loads the user's modules and the models of products. */
+/** Loads what rules may refer to: the user's modules with custom steps and functions, and the models of products. */
 export type LoadLanguage = (
   modules: readonly string[],
   products: readonly string[],
 ) => Promise<Parameters<typeof tryRules>[2]>;
 
+/** The flags that apply only with `--from`, which replays the stored history of devices on a node. */
 const pastNames = Object.keys(pastFlags);
+/** The flags that apply only without `--from`, when the rules run locally on the given events. */
 const localNames = ['event', 'replay', 'wait', 'answer', 'device', 'load', 'product'];
 
 /**
@@ -45,6 +47,7 @@ export function createTryCommand(loadLanguage: LoadLanguage): Command {
     }),
     run: async (work, input) => {
       const { from, file: files } = input;
+      // `work.typed` lists the flags that the user has passed.
       const misplaced = work.typed.find((one) => (from === undefined ? pastNames : localNames).includes(one.flag));
       if (misplaced !== undefined) {
         const why = from === undefined ? 'needs --from' : 'cannot be used with --from';

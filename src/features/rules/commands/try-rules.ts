@@ -23,6 +23,7 @@ export interface DryRunInput {
   readonly device: readonly string[];
   readonly replay?: string;
   readonly waitMs?: number;
+  /** Simulated results of named steps, by step name. */
   readonly answers: Readonly<Record<string, string>>;
 }
 
@@ -79,6 +80,7 @@ function printEnd({ print, terminal }: CommandRuntime, { faults, rules, lacking 
     const hints = rule.hint === undefined ? [] : [`  hint: ${rule.hint}`];
     print({ kind: 'rule', ...rule }, [`${rule.name}: ${countersToText(rule.counters)}`, ...hints]);
   }
+  // `lacking` names the rules for which every event was missing a field.
   for (const name of lacking) {
     terminal.note(
       `every event is missing a field that rule ${name} needs; check the names, or add an event that has the fields`,

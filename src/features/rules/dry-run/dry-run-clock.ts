@@ -9,8 +9,8 @@ import {
 } from '../../../base/clock.js';
 
 /**
- * Simulated clock of a dry run, which jumps from timer to timer. A rule has one timer for all its keys, so a sorted
- * list is enough.
+ * Simulated clock of a dry run of rules, which jumps from timer to timer. Each rule sets only one timer, however many
+ * devices it tracks, so a sorted list is fast enough.
  */
 export class DryRunClock implements Clock {
   readonly #timers: { readonly at: number; readonly fire: () => void }[] = [];
@@ -41,7 +41,7 @@ export class DryRunClock implements Clock {
     this.setTimer(this.now(), run);
   }
 
-  /** True if a timer is due in one second or later. */
+  /** True if a timer is due in one second or later, so that more could happen in a longer run. */
   get hasPlans(): boolean {
     return this.#timers.some(({ at }) => at >= this.#now + 1000);
   }

@@ -64,7 +64,10 @@ export function createDryRunAttributes(
   return { cache, onEvent, ready: async () => undefined, close: () => undefined };
 }
 
-/** Creates a feed of the given devices for totals. Their latest values have the time `startMs`. */
+/**
+ * Creates a feed of the given devices for rules with `total`, which aggregate over many devices. The latest values of
+ * the devices have the time `startMs`.
+ */
 export function createDryRunFeed(startMs: number, devices: ReadonlyMap<string, DryRunDevice> = new Map()): DeviceFeed {
   return {
     follow: () => ({ ready: Promise.resolve(), stop: () => undefined }),

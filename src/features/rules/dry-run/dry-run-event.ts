@@ -11,6 +11,7 @@ const timeMsMax = 253_402_300_799_000;
  * `invalid-topic`.
  */
 export function readDryRunEvent(given: unknown): DryRunEvent {
+  // `null` counts as absent, except in `value`.
   const [atMs, topic, value, headers, request] = ['atMs', 'topic', 'value', 'headers', 'request'].map((name) =>
     name === 'value' ? readField(given, name) : (readField(given, name) ?? undefined),
   );
@@ -18,6 +19,7 @@ export function readDryRunEvent(given: unknown): DryRunEvent {
     throw new ClusterError('invalid-options', 'atMs must be a number: the milliseconds since 1970');
   }
   const time = atMs === undefined ? {} : { atMs };
+  // An entry with only a time advances the simulated clock, and publishes nothing.
   if (topic === undefined && value === undefined && atMs !== undefined) return time;
   if (typeof topic !== 'string') {
     throw new ClusterError('invalid-options', 'an event needs a topic, as in {"topic": "/a", "value": 1}');

@@ -58,6 +58,7 @@ export function createDryRunServices(
       get: async (key) => readMap(name, key),
       set: async (key, value, { ttlMs = Infinity } = {}) => {
         entries.set(`${name}\n${key}`, { value, until: clock.now() + ttlMs });
+        // The map in which `notify` steps record their last message is internal, so it is not shown as an output.
         if (name !== repeatLimitMap) record('set', `${name} ${key}`, value);
       },
       delete: async (key) => {

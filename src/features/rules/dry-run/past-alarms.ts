@@ -21,7 +21,7 @@ const ranks = { added: 0, removed: 0, changed: 1, same: 2 } as const;
 
 /** The alarms that one version of a rule has raised in a run over the history. */
 export class PastAlarms {
-  /** The alarms of each key, oldest first. Alarms of one key do not overlap. */
+  /** The alarms of each key (such as one device), oldest first. Alarms of one key do not overlap. */
   readonly byKey: Map<string, Raised[]> = new Map();
   /** Estimated heap size of the alarms. */
   bytes = 0;
@@ -33,9 +33,11 @@ export class PastAlarms {
     const last = own.at(-1);
     if (change === 'raised') {
       const name = alarmToDevice(alarm);
+      // A tenant sees the names of its devices without the tenant's prefix.
       const device = findTenant(alarm.rule) === undefined ? name : toOwnName(name);
       const bytes = toLiveBytes(alarm.value, valueBytesMax, true);
       const value = bytes > valueBytesMax ? null : alarm.value;
+      // Only a name of the form `product/id` is a device. `alarmSeverities`, used below, lists the most severe first.
       own.push({ key, ...(device.includes('/') && { device }), raisedMs, severity, ...(reason && { reason }), value });
       this.byKey.set(key, own);
       this.bytes += 200 + 2 * (reason?.length ?? 0) + (value === null ? 0 : bytes);
@@ -59,6 +61,7 @@ export function* compareAlarms(
   for (const key of new Set([...edited.keys(), ...stored.keys()])) {
     for (const alarm of pairAlarms(edited.get(key) ?? [], stored.get(key) ?? [])) {
       counts[alarm.difference] += 1;
+      // Truncate the list whenever it reaches four times the limit, which bounds both the memory and the sorting.
       if (shown.push(alarm) < 4 * shownMax) continue;
       shown = chooseShown(shown);
       yield;

@@ -24,6 +24,8 @@ export class PastChart {
     this.periodMs = Math.max(1, Math.ceil((toMs - fromMs) / periodsMax));
     const length = Math.ceil((toMs - fromMs) / this.periodMs);
     this.timesMs = Array.from({ length }, (_, index) => fromMs + index * this.periodMs);
+    // Find the properties that the rule's source reads, such as `value.properties.co2`. The results of a `total`, which
+    // aggregates over devices, follow them.
     const named = Array.from(
       text.matchAll(/\b(?:value\.properties|latest)\.(\w+(?:\.\w+)*)/g),
       ([, path = '']) => path,

@@ -32,6 +32,7 @@ export interface PastDevice extends VisibleDevice {
   /** Cluster-wide name of the device, which includes its tenant. */
   readonly name: string;
   readonly reportTopic: string;
+  /** The device in the form from which expressions read its attributes. */
   readonly known: KnownDevice;
   readonly labels: Readonly<Record<string, string>>;
 }
@@ -56,6 +57,7 @@ export interface PastSelection extends Pick<PastRequest, 'scope' | 'tenant' | 'd
   readonly note: (text: string) => void;
 }
 
+/** A point is a stored report. An entry is a stored event, connect or disconnect, and only an entry has a `kind`. */
 type Stored = HistoryPoint | HistoryEntry;
 type Kind = 'report' | 'event' | 'connection';
 
@@ -113,6 +115,7 @@ export class PastEvents {
     this.#kinds = new Set(patterns.flatMap(findKinds));
     const products = findProducts(patterns)?.map((product) => ({ product: toClusterName(tenant, product) }));
     const named = devices?.map((device) => toClusterName(tenant, toName(device)));
+    // An empty filter selects all devices.
     this.#filters = named === undefined ? (products ?? [{}]) : [{ devices: named }];
   }
 
@@ -180,12 +183,13 @@ export class PastEvents {
     }
   }
 
-  /** Caches the devices of these runs that have not been seen yet. */
+  /** Caches the devices of these sequences that have not been seen yet. */
   async #loadDevices(runs: readonly Run[]): Promise<void> {
     const { tenant, needsFacts, cancel } = this.#selection;
     const names = [...new Set(runs.map(({ name }) => name))].filter((name) => !this.#devices.has(name));
     const loadDevice = async (name: string): Promise<void> => {
-      // The id of a device behind an edge begins with the prefix of that edge.
+      // An id with a slash belongs to a device behind an edge (a remote site), and begins with the prefix of that edge.
+      // The directory is always read for such a device.
       const mustRead = needsFacts || nameToRef(name).id.includes('/');
       const info: DeviceInfo = mustRead
         ? await readCompleteInfo(this.#node, name)
@@ -207,6 +211,7 @@ export class PastEvents {
     }
   }
 
+  /** Merges the sequences in time order. `TimerQueue` serves as a priority queue by timestamp. */
   *#merge(runs: readonly Run[]): Generator<PastEvent> {
     const queue = new TimerQueue<readonly [Run, PastDevice]>();
     for (const run of runs) {

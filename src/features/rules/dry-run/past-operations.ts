@@ -1,8 +1,11 @@
 /**
- * Declares the two operations that replay the stored readings of devices (the history) through a rule.
- * `rule try --from` shows which alarms the rule would have raised, and `rule fill` stores the readings that it derives,
- * such as hourly averages for the past. In each declaration, `wire` is the service method that does the work and
- * `right` the required permission.
+ * Declares the two operations that replay the stored readings of devices (the history) through a rule. `rule try
+ * --from` shows which alarms the rule would have raised, and `rule fill` stores the readings that it derives, such as
+ * hourly averages for the past.
+ *
+ * In each declaration, `wire` is the service method that does the work and `right` the required permission. `answer`
+ * handles an HTTP request, `relay` calls the service method for a command that uses a login, and `differs` says how the
+ * HTTP endpoint differs from the commands.
  */
 import { duration, fields, list } from '../../../config/kinds.js';
 import { toClusterName } from '../../../base/tenant-names.js';

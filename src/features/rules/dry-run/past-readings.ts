@@ -46,6 +46,7 @@ export class PastReadings {
   /** Converts a published event to the points that the history would have recorded at `timeMs`. */
   take(given: string, value: unknown, timeMs: number): void {
     const { tenant, stores } = this.#deps;
+    // The history records only topics below `/history/` and the reports of devices.
     if (!given.startsWith('/history/') && !given.endsWith(reportEnd)) return;
     const topic = tenant === undefined ? given : toClusterTopic(tenant, given);
     const { points } = this.#intake.take({ topic, value, timeMs });

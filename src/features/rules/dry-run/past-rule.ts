@@ -30,7 +30,10 @@ export interface PastRuleDeps {
   readonly joins: RuleJoins;
   readonly parts: ProgramParts;
   readonly findModel?: FindModel | undefined;
-  /** Start of the run. Earlier events only initialize totals, joins and latest values. */
+  /**
+   * Start of the run. Earlier events only initialize the rule's `total` (an aggregate over many devices), its joins
+   * (the values of `with`) and the latest values of devices.
+   */
   readonly fromMs: number;
   /** If false, no action runs. */
   readonly runsActions: boolean;
@@ -52,6 +55,7 @@ interface PastKey {
 interface PastTopic {
   /** Undefined if the topic does not match `from`. */
   readonly captures: Readonly<Record<string, string>> | undefined;
+  /** True if the topic matches a `latest` join of the rule. */
   readonly isJoined: boolean;
 }
 
@@ -105,6 +109,7 @@ export class PastRule {
     const removed = new RemovedDevices(rule);
     const acting = deps.runsActions ? rule : { ...rule, buildActions: () => () => undefined };
     [this.rule, this.monitor, this.#deps] = [rule, monitor, deps];
+    // Only a stateful rule has a `role`. Its actions run for its outputs, and those of a stateless rule for its events.
     this.#act = (rule.role === undefined ? buildForEvents : buildForOutputs)(acting, parts, monitor);
     this.#judge = createEventEvaluator(rule, rule.joins.length > 0 ? joins : undefined);
     this.#machine = new RuleMachine(rule.plan, {
@@ -122,6 +127,7 @@ export class PastRule {
     this.#from = toFilter((rule.total ?? rule).from);
     this.#joined = toFilter(findJoined(rule));
     this.#latest = rule.attributes.names.includes('latest') ? new Map() : undefined;
+    // A table can list the expected keys of a `silent` alarm. Their silence is timed from the start of the run.
     for (const key of joins.watchedKeys()) {
       if (isStateKey(key)) this.#updateKey(key, (state) => this.#machine.watch(state, fromMs));
     }
@@ -133,8 +139,8 @@ export class PastRule {
   }
 
   /**
-   * Returns the next time at which `fire` has work. A total includes the readings with exactly its timestamp, so a
-   * total at or after `openMs`, for which events may still follow, is not due yet.
+   * Returns the next time at which `fire` has work. Events may still follow at `openMs` and later. A total includes the
+   * readings with exactly its timestamp, so a total at or after that time is not due yet.
    */
   findNextMs(openMs: number): number {
     return Math.min(this.#wakes.nextMs, this.#tickMs < openMs ? this.#tickMs : Infinity);
@@ -204,11 +210,13 @@ export class PastRule {
     return { ...event, facts: toAttributes(known, names, event) };
   }
 
+  /** Passes an event through the rule. `ownKey` is given for the result of a total, whose key is already known. */
   #take(event: RuleEvent, nowMs: number, ownKey?: string): void {
     const { monitor } = this;
     this.#resetBudget();
     this.#deps.onTaken?.(event);
     try {
+      // The verdict is the event's key in a stateful rule, and otherwise whether the event passes `where`.
       const verdict = ownKey ?? this.#judge(event, event);
       if (verdict === true) void this.#act(event);
       else if (typeof verdict !== 'string') monitor.ended('filtered', event);

@@ -20,7 +20,7 @@ import { findJoined, PastRule, type PastRuleDeps } from './past-rule.js';
 import type { DryRunClock } from './dry-run-clock.js';
 import { createDryRunServices } from './dry-run-services.js';
 
-/** A compiled rule with its open joins. */
+/** A compiled rule with its opened joins, which supply the values of its field `with`. */
 export type OpenRule = Pick<PastRuleDeps, 'rule' | 'joins' | 'findModel'>;
 
 export interface PastRunnerSetup extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {
@@ -97,6 +97,7 @@ export class PastRunner {
     });
     const parts = { bus: this.#bus, clock, cancel: this.#end, services: createDryRunServices(clock, () => undefined) };
     const onTaken = ({ value }: { readonly value: unknown }): void => this.#chart.take(value, clock.wallMs());
+    // The replay cannot wait for asynchronous steps (`mayWait`), so the actions of a rule with such steps do not run.
     this.#rules = [
       new PastRule({ ...edited, parts, fromMs, onTaken, runsActions: !edited.rule.mayWait }),
       ...(stored === undefined ? [] : [new PastRule({ ...stored, parts, fromMs, runsActions: false })]),
@@ -160,8 +161,8 @@ export class PastRunner {
   }
 
   /**
-   * Fires the timers and totals up to `untilMs`. Events may still follow at `openMs`, so a total at that time is not
-   * due yet.
+   * Fires the timers, and emits the totals (periodic aggregates over many devices), up to `untilMs`. Events may still
+   * follow at `openMs`, so a total at that time is not due yet.
    */
   *#fireUntil(untilMs: number, openMs = untilMs): Sliced<void> {
     for (let nextMs = this.#findNextMs(openMs); nextMs <= untilMs; nextMs = this.#findNextMs(openMs)) {
@@ -198,7 +199,7 @@ export class PastRunner {
   }
 
   *#describe({ rule, monitor, alarms }: PastRule, reachedMs: number): Sliced<PastVersion> {
-    // A dry run has no subscribers, so `unheard` would be misleading.
+    // `unheard` counts outputs that no subscriber received. A dry run has no subscribers, so it would be misleading.
     const counters = { ...monitor.counters, unheard: 0 };
     const { lastError } = monitor;
     const hint =

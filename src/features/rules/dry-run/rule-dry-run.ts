@@ -121,6 +121,7 @@ class RuleDryRun {
       return { faults: [], rules: this.#summarize(runner), hasPlans: clock.hasPlans, lacking };
     } finally {
       this.#isEnded = true;
+      // Stopping may wait for timers, which fire only if the simulated clock keeps advancing.
       await Promise.all([runner.stop(), clock.runTo(clock.wallMs() + 10_000, () => false)]);
       bus.stop();
     }
@@ -138,6 +139,7 @@ class RuleDryRun {
   }
 
   #feed({ topic, value, headers = {}, request = false }: DryRunEvent): void {
+    // An entry without a topic only advances the time.
     if (topic === undefined) return;
     const event = { kind: 'event', atMs: this.#clock.wallMs(), rule: '', topic, value } as const;
     if (request) {
@@ -150,13 +152,14 @@ class RuleDryRun {
     this.#attributes?.onEvent(topic, value);
     this.#isFeeding = true;
     const { local, groups } = this.#bus.publish(topic, value, { headers });
+    // No subscriber and no subscription group got the event, so no rule listens to its topic.
     if (local + groups === 0) this.#report({ ...event, outcome: 'unmatched', why: 'the topic is not in from' });
   }
 
   #summarize(runner: RuleRunner): TrialResult['rules'] {
     const rules = runner.compiled();
     return runner.stats().map((stats, index) => {
-      // A dry run has no subscribers, so `unheard` would be misleading.
+      // `unheard` counts outputs that no subscriber received. A dry run has no subscribers, so it would be misleading.
       const counters = { ...stats.counters, unheard: 0 };
       const found =
         this.#topics.size === 0

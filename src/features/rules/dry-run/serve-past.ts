@@ -107,6 +107,7 @@ class PastCall {
   async answer(): Promise<PastResult> {
     const { node, fills, readInfo } = this.#service;
     const { from, to, zone = 'UTC', here } = this.#request;
+    // Use the time on which most nodes agree, in case the clock of this node is ahead.
     const nowMs = Math.floor(majorityMs(node.parts.clock));
     const requested = readRange({ from, to, zone }, nowMs);
     const range = { fromMs: requested.fromMs, toMs: Math.min(requested.toMs, nowMs + 1) };
@@ -120,7 +121,8 @@ class PastCall {
       if (readField(error, 'code') === 'not-found') return undefined;
       throw error;
     });
-    // Only a node that runs the rule has its tables, so forward the request to such a node.
+    // Only a node that runs the rule has its lookup tables, so forward the request to such a node. `here` marks a
+    // request that has already been forwarded.
     const candidates = nodesOf(node.rpc, rulesService, tryPastWire.name).filter((one) => info?.nodes.includes(one));
     if (here !== true && candidates[0] !== undefined && !candidates.includes(node.name)) {
       const options = { node: candidates[0], cancel: this.#service.cancel, ...toTimeout(this.#request) };
@@ -142,6 +144,7 @@ class PastCall {
     const stored = info && (await this.#compile(info.text, false));
     if (stored?.kind === 'faulty') this.#notes.push('the stored rule cannot run here, so nothing is compared');
     const [storedRule] = stored?.kind === 'rules' ? stored.rules : [];
+    // A `total` aggregates over devices. Check whether the request or the account's scope limits it to some of them.
     if (rule.total !== undefined && (devices !== undefined || scope?.every((one) => toOwnName(one) !== '*') === true)) {
       // Totals over some of the devices would replace the stored totals over all devices.
       if (this.#service.fills) throw new ClusterError('invalid-options', 'a total needs all devices to fill the past');
@@ -163,6 +166,7 @@ class PastCall {
     });
   }
 
+  /** Adds a note if the rule uses the arrival time of readings that have their own timestamps. */
   async #noteArrivalTime(rule: CompiledRule): Promise<void> {
     const { node } = this.#service;
     const products = await withYaml(node.parts.clock, rule.text, async () => listArrivalProducts(rule.text));
@@ -170,6 +174,7 @@ class PastCall {
     if (warning !== undefined) this.#notes.push(warning);
   }
 
+  /** Selects the requested rule from the text, and for `fill` checks that it is suitable. */
   #choose(rules: readonly CompiledRule[]): CompiledRule {
     const { rule: requestedName } = this.#request;
     const [rule, second] = rules.filter(({ name }) => requestedName === undefined || toOwnName(name) === requestedName);
@@ -214,6 +219,7 @@ class PastCall {
         ),
         findModel: isEdited ? (product) => findModel?.(toClusterName(tenant, product)) : undefined,
       };
+      // For a tenant, warnings are errors. All servers are allowed, because a replay sends no requests.
       const limits =
         tenant === undefined
           ? {}
@@ -273,6 +279,7 @@ function findNamedTenant(source: string, name: string | undefined): string | und
       (field: string) =>
         textOf(findChild(tree.contents, field)),
   );
+  // Find the document of kind `rule` (the default) with this name, or the first one if no name is given.
   const found = fieldsOf.find(
     (of) => /^(?:rule)?$/i.test(of('kind')) && of('name') === (name ?? of('name')) && of('name') !== '',
   );

@@ -60,7 +60,9 @@ const conditionLengthMax = 2000;
 const relations = { '<': 'below', '<=': 'at or below', '>': 'above', '>=': 'at or above' } as const;
 /** The fields that `findStateText` already shows. */
 const statePaths: ReadonlySet<string> = new Set(['value.state', 'value.reason']);
+/** Aggregates whose result has the unit and the scale of their input, so that a limit can be drawn on its chart. */
 const chartedKinds: ReadonlySet<string> = new Set(['avg', 'min', 'max', 'first', 'last']);
+/** Aggregates whose result has the unit of their input, but not its scale. */
 const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
 
 /**
@@ -78,6 +80,7 @@ export function createExplain(rule: ExplainInput): AlarmPlan['explain'] {
     if (raise === '') return { reason: `silent${lasting}` };
     const read =
       raise.length > conditionLengthMax ? [] : findConditionValues((ast ??= expressions.parse(raise)), roots, message);
+    // An event about a device's state, such as offline, is described by its state text instead of by readings.
     const state = findStateText(message.value);
     const others = state === undefined ? read : read.filter(({ path }) => !statePaths.has(path.join('.')));
     if (others.length === 0) return state === undefined ? {} : { reason: shorten(state) + lasting };
@@ -90,7 +93,12 @@ export function createExplain(rule: ExplainInput): AlarmPlan['explain'] {
   };
 }
 
+/**
+ * Creates the function that traces a variable path of the condition to a window aggregate, to a result of `total` (an
+ * aggregate over devices), or to a property of the device.
+ */
 function createFindOrigin({ aggregates, total, expressions }: ExplainInput): (path: readonly string[]) => Origin {
+  // Maps each result of `total` to the path of the property that it aggregates. A count has none.
   const totals = new Map(
     pairsOf(findChild(total, 'properties')).flatMap(([name, result]) =>
       pairsOf(result).map(([kind, node]) => [name, kind === 'count' ? undefined : textOf(node).split('.')] as const),
@@ -121,6 +129,7 @@ function createFindOrigin({ aggregates, total, expressions }: ExplainInput): (pa
   };
 }
 
+/** Returns the path below the device's properties, or `undefined` if the variable path does not lead there. */
 function findProperty([root, ...names]: readonly string[]): readonly string[] | undefined {
   if (root === 'latest') return names;
   return (root === 'value' || root === 'previous') && names[0] === 'properties' ? names.slice(1) : undefined;

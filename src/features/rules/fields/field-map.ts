@@ -61,7 +61,8 @@ export class FieldMap<S extends Shape, F extends ReadableField> implements RuleF
   }
 
   /**
-   * Reports an error for each of these fields that is present. In the message, `found` follows the name of the field.
+   * Reports an error for each of these fields that is present. The message reads "expected `expected`, found NAME
+   * `found`", with the name of the field as NAME.
    */
   refuse(names: readonly string[], expected: string, found: string): void {
     for (const field of names.map(this.optional)) field?.refuse(expected, `${field.name} ${found}`);

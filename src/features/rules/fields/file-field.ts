@@ -49,6 +49,7 @@ export interface FieldScope {
   /** The valid patterns of `from`, as they were written. */
   readonly patterns: readonly string[];
   readonly secrets: SecretSource;
+  /** Accounts for the heap that the compiled rule will use. */
   readonly weight?: RuleWeight;
 }
 
@@ -104,6 +105,7 @@ export class FileField implements RuleField {
     if (form.kind === 'group') return this.open({ traits: declared.traits, form, shape: form.shape }).all();
     if (form.kind === 'list') return this.items(what).map((item) => item.read(form.item));
     if (form.kind !== 'either') return this.#readLeaf(declared, what);
+    // Of several allowed forms, choose a group if the YAML node is a map, and otherwise the first that is not a group.
     return this.read(
       form.choices.find((one) => (one.form.kind === 'group') === this.isMap) ?? form.choices[0] ?? declared,
     );
@@ -124,6 +126,7 @@ export class FileField implements RuleField {
     for (const { key, value } of isMap(node) ? node.items : []) {
       const given = isScalar(key) ? String(key.value) : '';
       const spelling = findSpelling(given, [...names, ...shown]);
+      // Both lists have the same order, so the remainder is the field's index in either. It is -1 for an unknown name.
       const index = [...names, ...shown].indexOf(spelling ?? '') % names.length;
       const [name, short = ''] = [names[index], shown[index]];
       const place = scope.document.placeAt(key.range[0]);
@@ -237,7 +240,7 @@ export class FileField implements RuleField {
 
   /**
    * Accounts for the heap of a new variable name that follows `known` others. If that exceeds a limit, it reports an
-   * error and returns false.
+   * error and returns false. The number of names is limited only in a new rule of a tenant, which has `reach`.
    */
   takeCapacityForName(known: number): boolean {
     const { secrets, weight, expressions } = this.scope;
@@ -252,6 +255,7 @@ export class FileField implements RuleField {
     return this.open(fields({}, { expected: what }), names);
   }
 
+  /** Reports an error at this field, in the form "expected ..., found ...". */
   refuse(expected: string, found: string): void {
     if (this.node === undefined) this.scope.report(this.#place, `a field "${this.name}": ${expected}`, 'none');
     else this.scope.report(this.#place, expected, found);
@@ -283,6 +287,7 @@ export class FileField implements RuleField {
       if (errors.length === 0) return value;
       this.refuse(what, describe(node));
     }
+    // The error has been reported. Return a placeholder of the right type.
     if (form.kind === 'choice') return form.words[0];
     return form.kind === 'boolean' ? false : form.kind === 'duration' ? placeholderMs : 1;
   }
@@ -292,6 +297,10 @@ export class FileField implements RuleField {
     return text === undefined ? undefined : compile(text);
   }
 
+  /**
+   * Compiles a topic template. A constant topic that matches the rule's own `patterns` is an error, because it would
+   * loop.
+   */
   #compileTopic(placed: SourceText, patterns: FieldScope['patterns']): RuleValue<string> | undefined {
     const { text } = placed;
     const topic = this.templates.compileTopic(placed);

@@ -103,6 +103,7 @@ export class PlanReader {
     );
     const eachText = this.#textOf('each');
     this.#each = ifGiven(fields.get('each'), toKey);
+    // Called only to add the source of `time` to `#shapeParts`.
     this.#textOf('time');
     const time = ifGiven(fields.get('time'), toEventTime);
     if (this.#hasStateFields) this.#addStateNames(eachText);
@@ -186,6 +187,7 @@ export class PlanReader {
     return readAlarm(field, sources, this.#whereText);
   }
 
+  /** In a rule with an alarm, `evaluatedWhere` is `where` as it would behave under `ifMissing: evaluate`. */
   #planWhere(
     where: RuleValue<boolean> | undefined,
     alarm: RulePlan['alarm'],
@@ -228,6 +230,10 @@ export class PlanReader {
     return hasState ? { name: role, strict } : undefined;
   }
 
+  /**
+   * Decides which values each key must store. `event`, the last event of a window, is needed if an expression that runs
+   * after the window has closed reads a variable of that event.
+   */
   #findKeeps(): RulePlan['keeps'] {
     const { used } = this.#expressions;
     const isUsed = (name: string): boolean =>
@@ -283,6 +289,7 @@ export class PlanReader {
     return { ...ends, aggregates, having: this.#fields.get('having') };
   }
 
+  /** Moves the names used so far to `#usedEarly`, so that `used` then collects only those of later expressions. */
   #endEarlyNames(): void {
     const { used } = this.#expressions;
     this.#deferred.afterEarlier(() => {
@@ -300,6 +307,7 @@ export class PlanReader {
     return text === '' ? undefined : readSchedule(field, timeZone);
   }
 
+  /** Returns the source of a field, and adds it to `#shapeParts`. */
   #textOf(name: 'each' | 'time'): string {
     const text = this.#find(name)?.literal(expectedOf(ruleFields.shape[name])).trim() ?? '';
     this.#shapeParts.push(withoutSpaces(text));
@@ -312,6 +320,7 @@ export class PlanReader {
   }
 }
 
+/** Each entry is a field, the fields of which it needs at least one, and an example for the error message. */
 const fieldDependencies = [
   ['aggregate', ['window'], 'window: 5m'],
   ['having', ['window'], 'window: 5m'],
@@ -328,6 +337,10 @@ function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
   return order === undefined && alarm?.raise !== undefined && (alarm.times === undefined || alarm.clear !== undefined);
 }
 
+/**
+ * Creates the check for a report that must not become `previous`: it is missing a property that the rule needs, and has
+ * none of the properties that `where` reads from `previous`.
+ */
 function toIsPropertyMissing(
   expressions: ExpressionCompiler,
   where: string | undefined,
@@ -339,6 +352,10 @@ function toIsPropertyMissing(
     !servesAsPrevious(report);
 }
 
+/**
+ * `ordersReadings` makes the alarm drop out-of-order readings, which is possible only if each key is one device.
+ * `hasOwnKeys` means that each key belongs to one device or one topic.
+ */
 function analyzeKeys(rule: RuleMap, needsOrder: boolean): Pick<RulePlan, 'ordersReadings' | 'hasOwnKeys'> {
   const each = rule.optional('each');
   const isOfDevice = isKeyOfDevice(each, rule);

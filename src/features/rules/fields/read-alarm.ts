@@ -53,6 +53,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     mode = unknownIf,
   ): PartialCondition | undefined =>
     whole && unknownIfExpiredDiffers(expressions.toPartial(text, whole, sources.roots, mode));
+  // The condition as it would behave under `ifMissing: evaluate`. It is used to detect events that the default ignores.
   const toEvaluated = (text: string, whole: RuleValue<boolean> | undefined): PartialCondition | undefined => {
     const condition = toPartial(text, whole, 'failing');
     return condition && ((message) => tryEvaluate(condition, message));
@@ -74,6 +75,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     findMissing: (message) =>
       missingFinders.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
     findMissingForClear: clear && expressions.toMissingFieldFinder(clearText, false, 'failing'),
+    // Whether a report has a property that the conditions read from the variable `previous`.
     servesAsPrevious: expressions.toServesAsPrevious(conditions),
     readsAbsence: () =>
       [raiseText, clearText].some((text) => text !== '' && usesAbsence(expressions.parse(text))) ||
@@ -89,6 +91,8 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     escalateMs: [],
     severity: (message, present) => {
       if (typeof severity === 'string') return severity;
+      // Choose the first level whose condition holds. If a condition is unknown, the alarm stays at that level if it is
+      // already there.
       return levels.find(({ name, holds }) => holds(message) ?? name === present)?.name ?? 'warning';
     },
   };
@@ -111,7 +115,7 @@ function unknownIfExpiredDiffers(condition: PartialCondition): PartialCondition 
 
 /**
  * True if a missing field can make the condition true. That is not so if each presence test is only a guard, as in
- * `has(t) && t > 80`.
+ * `has(t) && t > 80`. `mayGuard` is true where a presence test can be such a guard: inside `&&`, or in `where`.
  */
 function readsAbsence(node: ASTNode, mayGuard: boolean): boolean {
   const { op, args } = node;

@@ -70,6 +70,7 @@ function readJoin(name: string, field: FileField, watched: readonly string[]): J
   if (kind === 'latest') {
     fields.optional('key')?.refuse("the key inside the topic, as in '/weather/{city}'", 'a field key');
     const topicOf = fields.required(kind).topic(what, { isPublished: false });
+    // Turn the topic template into a subscription pattern: each segment with an expression becomes `*`.
     const pattern = source
       .replaceAll(/\{[^{}]*\}/g, '*')
       .replaceAll(/[^/]+/g, (segment) => (segment.includes('*') ? '*' : segment));

@@ -38,6 +38,7 @@ export const secretNames = {
 export function readSecret(field: FileField, what: string, escape?: (text: string) => string): SecretText {
   const secret = readAnyForm(field, what, escape);
   const isOfNode = secret.outline.includes(secretMark) && field.node?.tag !== '!file';
+  // `reach` is set only for a new rule of a tenant.
   if (isOfNode && field.scope.secrets.reach !== undefined) {
     field.refuse('the text itself, because a tenant reads no variable or file of a node', 'another form');
   }
@@ -69,6 +70,7 @@ export function toOutline(parts: readonly (string | NamedSecret)[]): string {
   return parts.map((part) => (typeof part === 'string' ? part : secretMark)).join('');
 }
 
+/** Stands in for a value after an error has been reported, so that parsing can continue. */
 const placeholderSecret: NamedSecret = { source: 'file', name: '' };
 
 function toSecret(parts: readonly (string | NamedSecret)[]): SecretText {
@@ -90,6 +92,7 @@ function checkName(field: Pick<FileField, 'refuse'>, secret: NamedSecret): Named
 }
 
 function readFile({ scope }: FileField, name: string): NamedSecret {
+  // A check or a dry run reads no files, and gets a placeholder.
   const text = scope.secrets.readFile?.(name).trim() ?? `!file ${name}`;
   if (text === '') throw new Error(`the file ${name} is empty`);
   return { source: 'file', name, text };
@@ -97,6 +100,8 @@ function readFile({ scope }: FileField, name: string): NamedSecret {
 
 function readPlain(field: FileField, text: string): readonly SecretPart[] {
   const { keepsPlaceholders, warn } = field.scope.secrets;
+  // `keepsPlaceholders` marks a rule that was stored by a release in which `${NAME}` was literal text. It stays
+  // literal.
   if (keepsPlaceholders !== true) {
     return splitSecret(text).map((part) => (typeof part === 'string' ? part : checkName(field, part)));
   }

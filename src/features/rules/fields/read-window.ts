@@ -76,6 +76,9 @@ export function readAggregates(field: FileField | undefined): (Aggregate & { rea
   });
 }
 
+/**
+ * An aggregate that counts all events. It also stands in for an invalid aggregate after its error has been reported.
+ */
 function countAll(name: string): Aggregate & { readonly text: string } {
   return { name, kind: 'count', of: () => true, text: '' };
 }

@@ -36,6 +36,8 @@ export function expression(expected: string): Kind<RuleValue> {
 /** Field kind for a duration, or for an expression that returns a duration as a string. */
 export function wait(expected: string): Kind<AlarmWait> {
   return compiled(text(), expected, (field, what): AlarmWait => {
+    // A duration begins with a digit. Treat the text as an expression only if it begins with a name or a parenthesis,
+    // and has a member access, a call or a conditional.
     if (!/^[a-z_(].*[.([?]/is.test(textOf(field.node))) return field.read(duration({ expected, bare: 'refused' }));
     const timeOf = field.expression(what);
     return (message) => {

@@ -49,7 +49,8 @@ export function positionIn(document: YamlDocument, node: ParsedNode, text: strin
   const type = isScalar(node) ? node.type : undefined;
   const start = type === Scalar.QUOTE_DOUBLE || type === Scalar.QUOTE_SINGLE ? begin + 1 : begin;
   if (document.text.startsWith(text, start)) return document.placeAt(start + Math.min(offset, text.length));
-  // A multi-line string differs from its source in the file only in white space.
+  // A multi-line string differs from its source in the file only in white space, so walk through the visible characters
+  // of both in step.
   const visible = /\S/g;
   const isBlock = type === Scalar.BLOCK_LITERAL || type === Scalar.BLOCK_FOLDED;
   visible.lastIndex = isBlock ? document.text.indexOf('\n', begin) : start;

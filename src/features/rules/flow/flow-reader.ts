@@ -47,6 +47,7 @@ class FlowReader {
   }
 
   *read(find: FindField): Sliced<FlowPlan> {
+    // A step with the same name takes precedence over a built-in field such as `retry` or `steps`.
     const findOwn: FindField = (name) => (Object.hasOwn(this.#steps, name) ? undefined : find(name));
     this.#retry = readRetry(findOwn('retry'));
     const actions: StepPlan[] = [];
@@ -97,10 +98,12 @@ class FlowReader {
     return timesMs;
   }
 
+  /** The field names that can be the action of a step. */
   get #kinds(): readonly string[] {
     return [...new Set([...Object.keys(this.#steps), ...listFields])].filter((name) => !modifierNames.includes(name));
   }
 
+  /** Returns how long a step waits, and whether it is a custom step of the application (`isOfProgram`). */
   #describe(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
     const isOfProgram = !Object.values(builtInSteps).includes(step);
     this.#hasProgramStep ||= isOfProgram;
@@ -109,6 +112,7 @@ class FlowReader {
 
   /** Parses a list of steps. In a `parallel` list, the steps cannot use each other's results. */
   *#readList(field: FileField, path: string): Sliced<StepPlan[]> {
+    // Each level of nesting adds two parts to the path, such as `steps.2`.
     if (path.split('.').length > depthMax * 2) {
       field.refuse(`steps that are nested at most ${depthMax} deep`, 'more');
       return [];
@@ -213,6 +217,7 @@ const computeValue: StepWork = {
   }),
 };
 
+/** Reads `retry`, which has three forms: a number of retries, `{ times, wait }`, or `{ attempts, backoffMs, ... }`. */
 function readRetry(field: FileField | undefined): Retry | undefined {
   if (field === undefined) return undefined;
   const defaults = { backoffMs: 1000, backoffMaxMs: 60_000 };

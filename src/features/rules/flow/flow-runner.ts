@@ -25,7 +25,9 @@ export function buildFlow(plan: FlowPlan, context: RuleContext, fail: OnFailure)
   const run = inParallel(plan.actions.map((step) => withFailurePath(builder.step(step), onFailure)));
   const results = plan.names.length === 0 ? undefined : Object.fromEntries(plan.names.map((name) => [name, null]));
   const hasAlarm = AlarmMessages.of(context) !== undefined;
-  // Resumes a delayed message at its `notify` step. A later version of the rule may have moved or removed that step.
+  // The alarm message of a `notify` step can be delayed and passed in again later. It then resumes at that step, and
+  // skips the others. A later version of the rule may have moved or removed the step, so it is found by its
+  // fingerprints (`marks`). Returns `undefined` for any other message.
   const resume = (message: RuleMessage): StepOutcome | Promise<StepOutcome> | undefined => {
     const delay = findDelay(message);
     if (delay === undefined) return undefined;
@@ -137,6 +139,7 @@ class FlowBuilder {
   #runForResult(plan: StepPlan, node: RuleNode, message: RuleMessage): StepOutcome | Promise<StepOutcome> {
     let output: RuleMessage | undefined;
     const finish = (): StepOutcome => {
+      // In a dry run, `answers` holds simulated results of named steps.
       const result = this.#context.services?.answers?.get(plan.name ?? '') ?? output?.value ?? null;
       setResult(plan, message, result);
       const isStopped = output === undefined && plan.work.kind === 'filter';
@@ -166,6 +169,7 @@ class FlowBuilder {
       const message = id === undefined ? given : { ...given, id };
       for (let retries = 0; retries < retry.attempts - 1; retries += 1) {
         try {
+          // `withRetry` lets a `notify` step know that another attempt follows if this one fails.
           return await node.handle(node.kind === 'notify' ? withRetry(message) : message, output);
         } catch (thrown) {
           const error = ClusterError.from(thrown, 'unavailable');
@@ -292,6 +296,7 @@ function inParallel(steps: readonly Run[]): Run {
     let result: StepOutcome | Promise<StepOutcome> = 'next';
     for (const step of steps) {
       const outcome = step(message);
+      // An object is a failure or a promise. The other outcomes do not affect the result.
       if (typeof outcome === 'object') result = joinOutcomes(result, outcome);
     }
     return result;

@@ -33,6 +33,7 @@ function waitOfPlan({ work, otherwise = [], items, onFailure }: StepPlan): StepW
         : longest(work.steps.map(waitOfPlan))
       : work.wait;
   const wait = followedBy(longest([own, waitOfList(otherwise)]), onFailure);
+  // With `forEach`, later items start only after the first one has waited, so the result is `open`.
   return items === undefined || wait === 'none' ? wait : 'open';
 }
 

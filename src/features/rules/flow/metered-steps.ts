@@ -51,16 +51,18 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
       const node = work.create(
         withQuota({ ...context, select: context.select && meterValue(context.select, budget) }, quota),
       );
-      // After a `delay`, the next step may publish synchronously, so the delay waits out a suspension. Other steps have
-      // already had their effect, and must complete.
+      // If the tenant is suspended when a `delay` ends, the delay lasts until the suspension is over, because the next
+      // step might publish synchronously without a check. Other steps have already had their effect, and must complete.
       const awaitSuspensionEnd = () => (suspension.isOn ? suspension.whenOver(context.cancel) : undefined);
       return {
         kind: node.kind,
         handle: (message, output) => {
           budget.take(actionSteps);
+          // `weigh` charges the budget in proportion to the size of a value.
           budget.weigh(message.headers);
           // Without `select` the action sends the value of the event, which no expression has been charged for.
           if (context.select === undefined) budget.weigh(message.value);
+          // The step completes synchronously, so it retains no memory.
           if (work.wait === 'none') return node.handle(message, output);
           // A waiting step retains the event and the results of all earlier steps.
           const bytes = waitBytes + messageToHeapBytes(message);

@@ -35,6 +35,7 @@ function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
   if (input === null || Number.isFinite(input)) return input;
   if (kind === 'count') return input === false ? null : true;
   if (kind === 'first' || kind === 'last' || kind === 'collect' || (kind === 'distinct' && typeof input !== 'object')) {
+    // `weigh` estimates the size in bytes.
     if (weigh(input) <= valueBytesMax) return input;
     throw new ClusterError('too-large', `aggregate ${name}: a value has at most ${valueBytesMax} bytes`);
   }
@@ -72,6 +73,7 @@ export function addInputs(
     const at = 2 * index + 1;
     const before = numbers[at] ?? 0;
     numbers[at - 1] = count + 1;
+    // The input of `delta` is already the increase since the previous reading, so it is summed.
     if (kind === 'avg' || kind === 'sum' || kind === 'delta') numbers[at] = before + Number(input);
     else if (kind === 'min' || kind === 'max') {
       numbers[at] = count === 0 ? Number(input) : Math[kind](before, Number(input));

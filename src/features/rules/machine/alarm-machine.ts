@@ -36,8 +36,16 @@ export const alarmTimers: readonly Timer[] = ['for', 'silent', 'clearFor', 'with
  * - Deadlines are derived from the state by `dueMs`.
  *
  * `nowMs` is the clock of the node. *Key time* follows the timestamps of the key's events: it is `nowMs + skewMs` in a
- * rule with `time`, and otherwise equals `nowMs`. `holdsMs` is the key time at which a running `for` or `clearFor` wait
- * began, `heardMs` the start of the `silent` wait, and `toldMs` the time of the last notification.
+ * rule with `time`, and otherwise equals `nowMs`.
+ *
+ * Fields of the state:
+ * - `holdsMs`: the key time at which a running `for` or `clearFor` wait began.
+ * - `heardMs`: the start of the `silent` wait.
+ * - `toldMs`: the time of the last notification.
+ * - `unseenMs`: the time from which escalations count.
+ * - `hits`: the key times of the last events for which `raise` was true.
+ * - `cause`: the last evaluated message, which timers pass to the actions.
+ * - `isQuiet`: an empty window has been evaluated, so further empty ones are skipped.
  */
 export class AlarmMachine {
   readonly #rule: RulePlan;
@@ -165,6 +173,7 @@ export class AlarmMachine {
   /** Returns the deadline of a timer on the clock of the node, or `Infinity` if the timer is not running. */
   dueMs(state: KeyState, timer: Timer): number {
     const { forMs, clearForMs, silentMs, times, clear } = this.#plan;
+    // Converts a key time to the node's clock, and adds the time that the rule waits for late events.
     const lagMs = this.#rule.lateMs - (state.skewMs ?? 0);
     if (state.alarm?.active !== true) {
       if (timer === 'for') return this.#raiseDueMs(state, (state.holdsMs ?? Infinity) + lagMs, forMs);
@@ -270,8 +279,8 @@ export class AlarmMachine {
   }
 
   /**
-   * Emits `cleared` for each alarm in `state.ended`. An active alarm is then repeated last, for receivers that track
-   * only one alarm per key.
+   * Emits `cleared` for each alarm in `state.ended`, which a merge after a partition or a change of the rule has ended.
+   * An active alarm is then repeated last, for receivers that track only one alarm per key.
    */
   announceEnded(state: KeyState, nowMs: number): KeyOutput[] {
     const { alarm, ended = [] } = state;
@@ -321,8 +330,9 @@ export class AlarmMachine {
   }
 
   /**
-   * Handles a wait that started before its length was computed: for a row of a table, or under an earlier version of
-   * the rule. Computes the length now, or cancels the wait if that fails. Returns false for any other wait.
+   * Handles a wait whose length comes from an expression, but which started without an event to compute it from: for a
+   * key that only a lookup table lists, or under an earlier version of the rule. Computes the length now, or cancels
+   * the wait if that fails. Returns false for any other wait.
    */
   #computeMissingWait(state: KeyState, message: RuleMessage): boolean {
     const { forMs, clearForMs, silentMs } = this.#plan;

@@ -36,6 +36,7 @@ export function findReading(message: RuleMessage, nowMs: number): Reading | unde
   const order = findOrder(message, nowMs);
   if (order === undefined) return undefined;
   const { topic } = message;
+  // A property report that has passed a gateway is stored, with its order, among the latest values of the device.
   const isInDirectory = order[1] > 0 && topic.endsWith('/message/property/report');
   const hasOrder = order[0] > 0 || order[3] !== undefined;
   return [hashText(topic.slice(0, topic.indexOf('/message/'))), order, hasOrder && !isInDirectory];
@@ -63,6 +64,8 @@ export function isClockReset(state: KeyState, timeMs: number): boolean {
  * event do not advance.
  */
 export function recordLateEvent(state: KeyState, timeMs: number, nowMs: number): boolean {
+  // `lateRun` is the current streak of late events: the arrival time and the timestamp of its first event, and its
+  // length.
   const [sinceMs, firstMs, count] = state.lateRun ?? [nowMs, timeMs, 0];
   const [passedMs, movedMs] = [nowMs - sinceMs, timeMs - firstMs];
   const isInStep = movedMs > 0 && movedMs <= 2 * passedMs;

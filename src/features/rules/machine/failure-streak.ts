@@ -37,14 +37,15 @@ export class FailureStreak {
   }
 
   /**
-   * Also returns false if an attempt was made after the last failure, and `recoveryMs` has passed without another
-   * failure.
+   * True if the current streak has enough recent failures. An attempt after the last failure also counts as a recovery,
+   * once `recoveryMs` has passed without another failure.
    */
   isFailing(tries: number, nowMs: number): boolean {
     if (tries > this.#triesAtLastFailure && nowMs - this.#lastFailureMs >= recoveryMs) return false;
     return this.#failures >= failuresMin && nowMs - this.#lastFailureMs < quietMs && !this.#hasEnded(tries, nowMs);
   }
 
+  /** True if there is no streak: fewer than about half of its attempts have failed, or the rule has recovered. */
   #hasEnded(tries: number, nowMs: number): boolean {
     if (this.#failures === 0 || tries - this.#triesBefore > 2 * (this.#failures + 1)) return true;
     return tries - this.#triesAtLastFailure >= failuresMin && nowMs - this.#lastFailureMs >= recoveryMs;

@@ -30,6 +30,8 @@ export function writeKeyRecord(writer: ByteWriter, head: RecordHead, state: KeyS
   writer.u8(recordVersion);
   writer.u32(head.shape);
   writer.u32(head.clock);
+  // `usedMs` is the arrival time of the key's last event. The other times are written as offsets from it, which keeps
+  // them short. `KeyState` documents each field.
   writeNumber(writer, usedMs, 0);
   writeNumber(writer, state.wakeMs, usedMs);
   writeNumber(writer, state.closedMs, usedMs);
@@ -153,6 +155,7 @@ const double = new DataView(new ArrayBuffer(8));
 function writeNumber(writer: ByteWriter, value: number | undefined, base: number): void {
   if (value === undefined) return writer.u8(0);
   const distance = value - base;
+  // The shifts test whether the offset is an integer that fits into 29 bits.
   if ((distance << 3) >> 3 === distance) return writer.varint(((distance << 1) ^ (distance >> 31)) + 2);
   double.setFloat64(0, value);
   writer.u8(1);

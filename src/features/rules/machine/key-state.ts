@@ -79,7 +79,7 @@ export class KeyState {
   skewMs: number | undefined = undefined;
   /** Key time: the end of the last closed window, or the last time that `at` fired. */
   closedMs: number | undefined = undefined;
-  /** Key time of the newest event that is not held. */
+  /** Key time of the newest event that is not in the reorder buffer. */
   eventMs: number | undefined = undefined;
   /**
    * The position of the newest message that the alarm could evaluate. Older messages of the same device are dropped.
@@ -104,7 +104,10 @@ export class KeyState {
   serial: number | undefined = undefined;
   /** The open windows, sorted by end time. */
   windows: OpenWindow[] = noWindows.slice();
-  /** The reorder buffer, sorted by event time. It is `undefined` rather than empty. */
+  /**
+   * The reorder buffer: events that are held until older ones have had time to arrive, sorted by event time. It is
+   * `undefined` rather than empty.
+   */
   held: HeldEvent[] | undefined = undefined;
   /** Total size of the events in `held`. */
   heldBytes: number = 0;
@@ -147,7 +150,7 @@ export class KeyState {
     return this.isQuiet || (this.held ?? this.lateRun ?? this.unseenMs ?? this.reading ?? this.waitMs) !== undefined;
   }
 
-  /** True if the state is equivalent to that of a new key, and so needs no record. */
+  /** True if the state is equivalent to that of a new key, and so needs no record. `reading[2]` is its `mustStore`. */
   get isBlank(): boolean {
     const number = this.wakeMs ?? this.closedMs ?? this.eventMs ?? this.toldMs ?? this.serial;
     return number === undefined && !this.hasValues && this.reading?.[2] !== true;

@@ -36,7 +36,8 @@ export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedS
   const hasDropped = others.some((other) => (other.usedMs > state.usedMs && needsHistory(plan)) || hasCounted(other));
   const wasActive = state.alarm?.active;
   for (const other of others) mergeAlarms(state, other);
-  // A running `clearFor` wait must not turn into a `for` wait.
+  // `holdsMs` is the start of the `clearFor` wait while the alarm is active, and of the `for` wait otherwise. If the
+  // merge has cleared the alarm, the first must not be mistaken for the second.
   if (wasActive === true && state.alarm?.active === false) state.holdsMs = undefined;
   return { state, hasDropped };
 }
@@ -76,6 +77,9 @@ export function mergeAlarms(winner: KeyState, other: KeyState): void {
     return;
   }
   const wasSeenLater = winner.heardMs !== undefined && winner.usedMs > other.usedMs;
+  // The other side's active alarm loses if the silent device has reported since, if the winner has its own active
+  // alarm, or if the winner is at least as recent and cleared its alarm after the other one was raised. Otherwise it is
+  // adopted.
   if (wasSeenLater || (ours !== undefined && (ours.active || (!isOlder && ours.atMs > theirs.raisedMs)))) {
     announceEnd(winner, theirs);
     return;
@@ -105,6 +109,10 @@ function announceEnd(state: KeyState, alarm: Alarm): void {
   state.ended = [...(state.ended ?? []), alarm];
 }
 
+/**
+ * Merges two versions of one alarm. It is acknowledged (`seen`) or cleared if either side says so, and `unannounced`
+ * (raised during a mute) only if both do.
+ */
 function mergeSame(ours: Alarm, theirs: Alarm): Alarm {
   const active = ours.active && theirs.active;
   const atMs = Math.max(ours.atMs, theirs.atMs);

@@ -33,6 +33,8 @@ export function toIncreases(
       before: readings[3 * length + index],
       earlierStep: readings[4 * length + index],
     };
+    // `undo` returns the usage that was counted for an earlier reading which this one proves wrong, or 0. `advance`
+    // then returns the increase for this reading. Both update `meter`.
     const wrong = undo(meter, reading);
     if (wrong !== 0) subtractUsage(state, index, wrong, timeMs);
     inputs[index] = advance(meter, reading);

@@ -11,6 +11,8 @@ import type { RulePlan } from './rule-plan.js';
  * changes for them.
  */
 export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): void {
+  // These times are on the node's clock: the last event, the start of the silence, the last notification, the base of
+  // the escalations, and the arrival time in `lateRun`.
   state.usedMs += shiftMs;
   if (state.heardMs !== undefined) state.heardMs += shiftMs;
   if (state.toldMs !== undefined) state.toldMs += shiftMs;
@@ -49,6 +51,7 @@ export function adaptState(plan: RulePlan, state: KeyState, shape: number): KeyS
     if (state.alarm?.active === true && alarm !== undefined) fresh.ended = [state.alarm];
     return fresh;
   }
+  // Drop the values that the new version does not use.
   if (!keeps.previous) state.previous = undefined;
   if (!keeps.published) state.published = undefined;
   if (!plan.ordersReadings) state.reading = undefined;
@@ -56,6 +59,10 @@ export function adaptState(plan: RulePlan, state: KeyState, shape: number): KeyS
   return state;
 }
 
+/**
+ * Drops the parts of the alarm state that the new version has no use for. `holdsMs` is the start of a `for` or
+ * `clearFor` wait, `heardMs` that of a `silent` wait, and `hits` are the times counted for `times`.
+ */
 function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
   if (alarm === undefined) {
     state.waitMs = undefined;

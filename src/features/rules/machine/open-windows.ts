@@ -15,9 +15,11 @@ import type { WindowPlan } from './rule-plan.js';
 export function addToWindows(plan: WindowPlan, state: KeyState, timeMs: number, inputs: unknown[]): boolean {
   const { calendar, aggregates } = plan;
   const { windows } = state;
-  // Events can be out of order only in a rule with `time`.
+  // Events can be out of order only in a rule with `time`. Only such a rule has `skewMs`, and tracks the time of its
+  // newest event in `eventMs`.
   const newestMs = state.skewMs === undefined ? timeMs : (state.eventMs = Math.max(state.eventMs ?? timeMs, timeMs));
   const isOutOfOrder = timeMs < newestMs;
+  // Replaces each meter reading of a `delta` aggregate in `inputs` with its increase.
   toIncreases(aggregates, state, inputs, { timeMs, isBehind: isOutOfOrder });
   if (calendar === undefined) {
     const window = extendWindow(plan, windows, timeMs);

@@ -22,8 +22,8 @@ export interface RuleEffects {
   /** Adds the values of `with` to the variables of a message. */
   join(message: RuleMessage, variables: Record<string, unknown>): void;
   /**
-   * Emits an output. Its actions MUST run only after the state of the key is confirmed. `isFired` is true unless the
-   * output is the direct result of an event.
+   * Emits an output. Its actions MUST run only after the state of the key has been stored and confirmed. `isFired` is
+   * true unless the output is the direct result of an event.
    */
   output(key: string, output: KeyOutput, isFired: boolean): void;
   /** Reports a failed expression whose error cannot be thrown to the sender of an event. */

@@ -76,6 +76,8 @@ export class RuleMachine {
   advance(state: KeyState, nowMs: number): void {
     const { window, nextAt } = this.plan;
     for (let dueMs = this.dueMs(state); dueMs <= nowMs; dueMs = this.dueMs(state)) {
+      // `ended` holds alarms that a merge or a rule change has ended. They are due immediately, and are announced
+      // first.
       if (state.ended !== undefined && this.#alarm !== undefined) {
         for (const output of this.#alarm.announceEnded(state, nowMs)) this.#fire(state, output);
       } else if (nextAt !== undefined) this.#fireAt(state, dueMs, nowMs);
@@ -87,6 +89,7 @@ export class RuleMachine {
   /** Returns the next deadline of a key, or `Infinity` if no timer is running. */
   dueMs(state: KeyState): number {
     const { nextAt } = this.plan;
+    // In a rule with `at`, `closedMs` is the last time that the schedule fired.
     if (nextAt !== undefined) return state.closedMs === undefined ? Infinity : nextAt(state.closedMs);
     const dueMs = this.#windowDueMs(state);
     if (this.#alarm === undefined) return dueMs;
@@ -99,6 +102,7 @@ export class RuleMachine {
    */
   watch(state: KeyState, nowMs: number): void {
     if (this.plan.nextAt !== undefined) state.closedMs ??= nowMs;
+    // `heardMs` is the start of the `silent` wait.
     else if (state.alarm === undefined) state.heardMs ??= nowMs;
   }
 
@@ -144,6 +148,7 @@ export class RuleMachine {
    * become `previous`.
    */
   #filter(state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
+    // `usedMs` is the arrival time of the current event, which `take` has set.
     const { previous, eventMs, usedMs: nowMs } = state;
     let isMissingProperty = false;
     try {
@@ -184,6 +189,10 @@ export class RuleMachine {
     return 'held';
   }
 
+  /**
+   * Reports an event without a result because of a missing field. `wouldCount` says whether it would have had an effect
+   * under `ifMissing: evaluate`, and is `undefined` if it would have no result then either.
+   */
   #reportUnknown(event: RuleEvent, wouldCount: boolean | undefined): void {
     if (wouldCount === undefined) this.#effects.unjudged?.();
     else if (wouldCount && this.plan.alarm?.ifMissing === undefined) this.#effects.ignored?.(event);
@@ -227,6 +236,7 @@ export class RuleMachine {
 
   /** Validates the timestamp of an event. Returns the time to use for it, or `undefined` if the event is late. */
   #checkTime(state: KeyState, givenMs: number, nowMs: number): number | undefined {
+    // A timestamp that is near the present only when multiplied by 1000 is in seconds.
     if (Math.abs(givenMs * 1000 - nowMs) < dayMs) {
       throw new ClusterError('handler-failed', 'time gives seconds, and needs milliseconds: multiply it by 1000');
     }
@@ -412,6 +422,7 @@ export class RuleMachine {
    */
   #select(state: KeyState, message: RuleMessage, nowMs: number, alignedMs?: number): KeyOutput | undefined {
     const { name, everyMs, select, keeps } = this.plan;
+    // `toldMs` is when the throttle last let an output pass.
     if (everyMs !== undefined && nowMs - (state.toldMs ?? -Infinity) < everyMs) return undefined;
     const output = select === undefined ? (message.output ?? message.value) : select(message);
     if (keeps.published) state.published = checkSize('published', output);
@@ -426,6 +437,7 @@ export class RuleMachine {
     return 'out';
   }
 
+  /** Emits an output that a timer or a user has caused, as opposed to an event. */
   #fire(state: KeyState, output: KeyOutput | undefined): void {
     if (output !== undefined) this.#effects.output(state.key, output, true);
   }

@@ -18,6 +18,7 @@ export interface RulePlan {
   readonly shape: number;
   /** Name of the topic capture that is the key, if `each` consists of just that name. */
   readonly keyCapture: string | undefined;
+  /** Computes the timestamp of an event. If undefined, the time of arrival is used. */
   readonly time: RuleValue<number> | undefined;
   /**
    * If true, the alarm of a rule without `time` drops a reading that is older than one it has already evaluated. Only
@@ -35,7 +36,10 @@ export interface RulePlan {
    * or of an aggregate.
    */
   readonly where: RuleValue<boolean | undefined> | undefined;
-  /** `where` under `ifMissing: evaluate`; it returns `undefined` on failure. Set only in a rule with an alarm. */
+  /**
+   * `where` as it would behave under the alarm option `ifMissing: evaluate`, in which a missing field does not make it
+   * unknown. It returns `undefined` if the evaluation fails. Set only in a rule with an alarm.
+   */
   readonly evaluatedWhere: RulePlan['where'];
   /**
    * True if a report must not become `previous`: it is missing a property that `where` reads or whose absence caused
@@ -44,6 +48,7 @@ export interface RulePlan {
   readonly isMissingProperty: (report: RuleMessage, error: unknown) => boolean;
   readonly window: WindowPlan | undefined;
   readonly alarm: AlarmPlan | undefined;
+  /** Minimum interval between two outputs of a key. */
   readonly everyMs: number | undefined;
   readonly select: RuleValue | undefined;
   /** Returns the first time of the `at` schedule after `afterMs`, or `Infinity` if there is none. */
@@ -77,6 +82,7 @@ export interface TotalPlan {
   readonly from: readonly string[];
   /** The device label whose value is the key. If undefined, all devices share one key. */
   readonly label: string | undefined;
+  /** The distinct property paths that the results read. `needsNumber` is false if a path is only counted. */
   readonly paths: readonly { readonly path: string; readonly needsNumber: boolean }[];
   /** The results to compute. `index` refers to `paths`. */
   readonly results: readonly {
@@ -108,11 +114,14 @@ export interface AlarmPlan {
   readonly raise: RuleValue<boolean | undefined> | undefined;
   readonly clear: RuleValue<boolean | undefined> | undefined;
   /**
-   * How missing fields are treated. It is `undefined` if the rule does not set it, so its author may not know of the
-   * option.
+   * How missing fields are treated. It is `undefined` if the rule does not set it. That behaves like `unknown`, but
+   * logs a warning when an event is ignored, because the author may not know of the option.
    */
   readonly ifMissing: 'unknown' | 'evaluate' | undefined;
-  /** The conditions under `ifMissing: evaluate`. They return `undefined` on failure. */
+  /**
+   * The conditions as they would behave under `ifMissing: evaluate`, to detect events that the default ignores. They
+   * return `undefined` if the evaluation fails.
+   */
   readonly evaluated: Pick<AlarmPlan, 'raise' | 'clear'>;
   /** Finds a field that `raise`, `clear` or `where` reads and that is missing from the value of an event. */
   readonly findMissing: RuleValue<string | undefined>;

@@ -35,11 +35,13 @@ export class WindowCalendar {
     // Short windows keep their length across a daylight saving transition, so a repeated hour has its windows twice.
     const toTime = (localMs: number): number =>
       hourMs % everyMs === 0 ? localMs - offsetMs : this.#localToTime(localMs);
+    // The local time of the last window boundary at or before `timeMs`. The loops correct it near a transition.
     let stepMs = Math.floor((timeMs + offsetMs - firstMondayMs) / everyMs) * everyMs + firstMondayMs;
     while (toTime(stepMs) > timeMs) stepMs -= everyMs;
     while (toTime(stepMs + everyMs) <= timeMs) stepMs += everyMs;
     this.#fromMs = toTime(stepMs);
     this.#untilMs = toTime(stepMs + everyMs);
+    // The filter drops duplicates, which arise when a transition skips the local end time of a window.
     this.#spans = Array.from({ length: this.#sizeMs / everyMs }, (_, index) => {
       const endMs = stepMs + (index + 1) * everyMs;
       return { startMs: toTime(endMs - this.#sizeMs), endMs: toTime(endMs) };

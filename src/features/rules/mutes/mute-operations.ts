@@ -24,7 +24,11 @@ const target = {
 const forMs = flag('--for <TIME>', 'how long, such as 2h', duration({ bare: 'refused' }));
 const note = flag('--note <TEXT>', 'reason, shown in the list of mutes');
 
-/** The CLI and HTTP operations on mutes, which silence alarms during maintenance windows. */
+/**
+ * The CLI and HTTP operations on mutes, which silence alarms during maintenance windows. In each declaration, `right`
+ * is the required permission, `wire` the service method, and `tenants` translates the names for a tenant's call.
+ * `answer` handles an HTTP request, and `relay` calls the service method for a command that uses a login.
+ */
 export const muteOperations = [
   defineOperation({
     ...manage,
@@ -124,6 +128,7 @@ function isInScope(devices: DeviceSet | undefined, { device, product, label }: M
   return typeof label === 'string' && devices.selectors.includes(label);
 }
 
+/** Returns the mute with the tenant's local names, or `undefined` if it does not belong to that tenant. */
 function findOwnMute<Found extends Mute>(mute: Found, tenant: string): Found | undefined {
   return mute.tenant === tenant
     ? withoutUndefined({ ...mute, ...mapTarget(mute, toOwnName), tenant: undefined })

@@ -115,7 +115,9 @@ export class MuteTable {
   }
 
   /**
-   * Returns the mute lookup for one rule. `findDevice` returns the device of a key, if the key belongs to exactly one.
+   * Returns the mute lookup for one rule. It finds the matching mute that ends last or, if it is given an `id`, checks
+   * whether that mute still applies. `findDevice` returns the device of a key of the rule's state, if the key belongs
+   * to exactly one.
    */
   finderFor(rule: string, findDevice: (state: KeyState) => string | undefined): FindMute {
     const tenant = findTenant(rule);

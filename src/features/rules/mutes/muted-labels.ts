@@ -97,6 +97,7 @@ export class MutedLabels {
     const gone = new Set(this.#devices.keys());
     for (let at = 0; at < labels.length; at += selectorsPerList) {
       for await (const page of eachSelected(this.#node, labels.slice(at, at + selectorsPerList), 1000)) {
+        // A later scan has replaced this one, or tracking has stopped.
         if (this.#updatedDuringScan !== newer) return;
         for (const { device, labels: own = {} } of page) {
           gone.delete(device);
@@ -106,6 +107,7 @@ export class MutedLabels {
     }
     for (const device of gone) if (!newer.has(device)) this.#set(device, {});
     if (this.#updatedDuringScan !== newer || this.#unread.length === 0) return;
+    // Labels that were unknown until now may turn out to be absent, which counts as a loss.
     this.#unread = [];
     this.#onLoss();
   }

@@ -40,7 +40,10 @@ export class SharedMutes {
   readonly #map: GossipedMap<MuteRecord>;
   readonly #toWake = new Set<string>();
   #cancelWake: CancelTimer | undefined;
-  /** Names and epochs of the members in the last round, to detect membership changes. */
+  /**
+   * Names and epochs of the members in the last round, to detect membership changes. An epoch changes when a node
+   * restarts.
+   */
   #members = '';
   /** True if a device may have lost a muted label since the last wake-up. */
   #hasLostLabel = false;
@@ -145,6 +148,7 @@ export class SharedMutes {
     if (mute.label !== undefined) await this.#checkLabel(mute.label);
     // Check again, because other requests may have added mutes during the await.
     this.table.checkCapacity(mute);
+    // `missing` lists the nodes that did not confirm the change.
     return { ...mute, missing: await this.#map.broadcast(mute) };
   }
 
@@ -193,6 +197,7 @@ export class SharedMutes {
     while (page !== undefined) {
       for (const record of page) theirs.set(record.id, record);
       await this.take(page);
+      // Only a full page can be followed by another.
       const last: string | undefined = page[pageMax - 1]?.id;
       page = last === undefined ? undefined : await client.readMutes({ after: last }, options);
     }

@@ -13,6 +13,7 @@ const messageBytes = 400;
  */
 export function messageToHeapBytes({ topic, value, headers, variables = {}, facts, output }: RuleMessage): number {
   let bytes = messageBytes + 2 * topic.length + toHeapBytes(headers) + toHeapBytes(value);
+  // `facts` holds the device attributes that the rule reads.
   if (facts !== undefined) bytes += toHeapBytes(facts);
   // Steps add variables, so the size of the whole map cannot be cached.
   for (const one of Object.values(variables)) bytes += 16 + toHeapBytes(one);

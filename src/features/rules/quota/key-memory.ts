@@ -41,7 +41,7 @@ export class KeyMemory {
 
   /**
    * Throws `overloaded` unless there is capacity for an event of a key. `forgetOne` evicts a key, and returns false if
-   * it cannot.
+   * it cannot. Evictions are counted in `overCount`.
    */
   checkCapacity(isNew: boolean, forgetOne: () => boolean): void {
     const { keys } = this.#quota;

@@ -5,8 +5,9 @@ import type { RuleRunnerDeps } from '../runner-options.js';
 type Bus = RuleRunnerDeps['bus'];
 
 /**
- * Wraps a bus so that each event for a tenant's rule counts against that tenant's time slice, even if it is queued or
- * dropped. It costs no budget steps, because a flood would otherwise leave none for alarms.
+ * Wraps a bus so that each event for a tenant's rule counts against that tenant's share of an event loop turn, even if
+ * it is queued or dropped. It is not charged to the tenant's CPU budget for expressions, because a flood of events
+ * would otherwise leave none for alarms.
  */
 export function meterDeliveries(bus: Bus, clock: RuleRunnerDeps['clock'], tenant: string): Bus {
   const turns = tenantTurnsOf(clock);

@@ -15,6 +15,7 @@ const guaranteedEvents = 4;
 
 class OpenEvent implements Live<OpenEvent> {
   readonly sinceMs: number;
+  /** The links and the membership flag of the intrusive `LiveList`. */
   liveNext: OpenEvent | undefined = undefined;
   livePrevious: OpenEvent | undefined = undefined;
   isLive = false;
@@ -37,6 +38,7 @@ export class OpenEvents {
   readonly #ofTenant: { count: number };
   /** The open events that were added since the last `forgetAges`, oldest first. */
   readonly #events = new LiveList<OpenEvent>();
+  /** Number of this rule's open events by `fillMax`, and thus by hop count. */
   readonly #countByFill = new Map<number, number>();
 
   constructor(clock: Clock, quota: TenantQuota) {
@@ -67,8 +69,9 @@ export class OpenEvents {
   }
 
   /**
-   * Resets the age of the oldest event for a new version of the rule. Events of earlier versions still count for the
-   * tenant, or each new version of a stuck rule would add more.
+   * Makes a new version of the rule start as not stuck, by forgetting the ages of its open events. Those events still
+   * count for the tenant. Once the tenant has `tenantWaitingMax` of them, the ages are kept too, because each new
+   * version of a stuck rule would otherwise add more.
    */
   forgetAges(): void {
     if (this.#ofTenant.count < tenantWaitingMax) this.#events.clear();

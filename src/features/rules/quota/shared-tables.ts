@@ -43,12 +43,13 @@ export class SharedTables<Value> {
   }
 
   /**
-   * Creates a table. Pass `clock` for a table of ids: those are only ever removed by eviction, so an eviction counts as
-   * an overflow only within `idRetentionMs`.
+   * Creates a table. Evicting a key that is still needed counts as an overflow in `account.overCount`. Pass `clock` for
+   * a table of event ids: those are only ever removed by eviction, so an id counts as needed only for `idRetentionMs`.
    */
   create(clock?: Clock): SharedTable<Value> {
     this.#tableCount += 1;
     const table = this.#tableCount;
+    // A long key is replaced by two hashes, so that each entry has a bounded size.
     const toKey = (key: string): string =>
       key.length <= keyLengthMax ? `${table}/${key}` : `${table}#${hashText(key)}#${hashText(key, table)}`;
     return {
@@ -62,6 +63,7 @@ export class SharedTables<Value> {
   #set(key: string, value: Value, clock: Clock | undefined): void {
     const account = this.#account;
     const max = Math.floor((account.bytesMax * this.#fillMax) / entryBytes);
+    // The tenant's limit has changed, so move the entries into a map of the new size.
     if (max !== this.#entriesMax) {
       const before = this.#entries;
       [this.#entries, this.#entriesMax] = [new BoundedMap(max), max];

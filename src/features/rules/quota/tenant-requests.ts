@@ -17,7 +17,10 @@ export const serverRequestsMax = 256;
  * not block the rules that use another.
  */
 export const ruleRequestsMin = 2;
-/** Cost of starting a request, or of processing its response, in event deliveries. */
+/**
+ * Cost of starting a request, or of processing its response, against the tenant's share of an event loop turn. The
+ * delivery of one event costs 1.
+ */
 const requestWeight = 20;
 /** A rule that has had no response for this long starts its outputs without waiting for permits. */
 const silentMs = 1000;
@@ -53,6 +56,7 @@ interface Server extends Requests {
 class WaitingRequest implements Live<WaitingRequest> {
   readonly rule: RuleRequests;
   wake: (() => void) | undefined = undefined;
+  /** The links and the membership flag of the intrusive `LiveList`. */
   liveNext: WaitingRequest | undefined = undefined;
   livePrevious: WaitingRequest | undefined = undefined;
   isLive = false;
@@ -170,6 +174,7 @@ export class TenantRequests {
       restMs = server.silentSinceMs + timeoutMs - clock.now()
     ) {
       await waitFor(clock, restMs, onPermit, onCancel);
+      // The request has left the waiting list, so it has been granted a permit.
       if (!waiting.isLive) return;
     }
     this.#endWait(server, waiting);

@@ -24,6 +24,7 @@ export async function addDeliveries(node: HostNode, placement: Placement, page: 
     add(queueToRole('rule', alarm.rule), undefined, alarm);
   }
   const deps = { placement, codec: createLocalHost(node.parts).codec };
+  // Skip queues that no node owns, such as that of a rule without a `notify` step.
   const queries = [...queriesByRole].filter(([role]) => placement.explain(role, '').owner !== undefined);
   const results = await Promise.allSettled(queries.map(([role, { alarms }]) => queryDeliveries(deps, role, alarms)));
   const found = new Map<Alarm, readonly AlarmDelivery[]>();

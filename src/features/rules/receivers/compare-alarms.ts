@@ -32,7 +32,8 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
       unlisted.delete(placeOf(alarm));
       if (alarm.muted !== undefined) return [];
       if (known === undefined || known.atMs < alarm.atMs) return toQueuedAlarm(alarm);
-      // The list is newer than a message that was queued before it was fetched, whatever the timestamps say.
+      // The queue says cleared, but the list says active. If the queue already had that message before the list was
+      // fetched, the list is more recent, whatever the timestamps say.
       const isWrong = !partial && known === before && known.alarm?.active === false;
       return isWrong ? toQueuedAlarm({ ...alarm, atMs: known.atMs + 1 }) : [];
     });
@@ -40,6 +41,7 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
     isComplete &&= !partial;
     if (tenant !== undefined && alarms.some(({ rule }) => findTenant(rule) !== tenant)) break;
   }
+  // A list is `partial` while a node is unreachable. A missing alarm then does not prove that it has cleared.
   if (!isComplete) return;
   const gone = [...unlisted.values()].flatMap(({ alarm, atMs }) =>
     alarm?.active === true ? toCleared(alarm, atMs) : [],

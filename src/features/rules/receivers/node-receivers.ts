@@ -38,6 +38,10 @@ class NodeReceivers implements QueueHost {
     return this.#byTenant.get(tenant) ?? none;
   }
 
+  /**
+   * True if nothing may be sent, because this node is isolated or the tenant is blocked. Only a blocked tenant has a
+   * `phase`.
+   */
   isSuspended(tenant: string | undefined): boolean {
     if (isIsolated(this.#host)) return true;
     return tenant !== undefined && this.#host.parts.access.findTenant(tenant)?.phase !== undefined;

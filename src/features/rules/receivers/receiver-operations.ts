@@ -25,7 +25,12 @@ const test = defineWire(service, 'test', call<{ readonly name: string }, Receive
 /** Timeout of a receiver test. It exceeds the maximum `timeout` of a receiver. */
 const testTimeoutMs = 30_000;
 
-/** The CLI and HTTP operations on receivers, the resources that send alarms to a mailbox, a webhook or a chat. */
+/**
+ * The CLI and HTTP operations on receivers, the resources that send alarms to a mailbox, a webhook or a chat. In each
+ * declaration, `right` is the required permission, `wire` the service method, and `tenants` translates the names for a
+ * tenant's call. `answer` handles an HTTP request, and `relay` calls the service method for a command that uses a
+ * login.
+ */
 export const receiverOperations = [
   defineGroup('receiver', 'list and test the receivers of alarms'),
   defineOperation({

@@ -52,6 +52,7 @@ function checkSecrets(settings: ReceiverSettings, isOfTenant: boolean): void {
   const { type, mail, webhook, dingtalk, tls } = settings;
   const others = [mail?.user, mail?.password, dingtalk?.secret, ...Object.values(tls ?? {})];
   for (const part of [addressOf(settings), ...others, ...Object.values(webhook?.headers ?? {})].flat()) {
+    // A part is either literal text or, as an object, a reference to a variable or a file of the node.
     if (typeof part !== 'object') continue;
     if (isOfTenant) refuse(type, 'give the text itself, because a tenant reads no variable or file of a node');
     const { form, what } = secretNames[part.source];
@@ -61,6 +62,8 @@ function checkSecrets(settings: ReceiverSettings, isOfTenant: boolean): void {
 
 function checkServer(settings: ReceiverSettings, reach: TenantReach | undefined): void {
   const { type } = settings;
+  // The outline is the URL with `secretMark` in place of each secret. If it begins with one, the server is not known
+  // yet.
   const outline = toOutline(addressOf(settings));
   if (outline.startsWith(secretMark)) return;
   if (type === 'mail' && !mailUrl.test(outline)) {

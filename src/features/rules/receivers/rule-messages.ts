@@ -99,6 +99,7 @@ export class RuleMessages implements StepMessages {
    */
   announce(alarms: readonly Alarm[]): Promise<void> | undefined {
     const receivers = this.#deps.host?.queues?.findReceivers(this.#tenant);
+    // The rule's own queue needs only raises and clears, to drop the waiting messages that they contradict.
     const own = alarms.some(({ change }) => change === 'raised' || change === 'cleared') ? this.#queue : undefined;
     if ((receivers?.size ?? 0) === 0 && own === undefined) return undefined;
     const queues = [...Array.from(receivers?.values() ?? [], ({ queue }) => queue), ...(own ? [own] : [])];
@@ -130,7 +131,9 @@ export class RuleMessages implements StepMessages {
     if (cause.code === 'cancelled') return;
     if (isLast) return this.#recordOutcome(given, { outcome: { state: 'failed', failures: 1, error } });
     if (this.#queue !== undefined) this.#monitor.leaveToQueue(cause);
+    // The alarm has changed in the meantime, so the message is obsolete.
     if (AlarmMessages.of(given.context)?.isCurrent(given.event) === false) return;
+    // The mail addresses that the server has temporarily rejected. Only those are retried.
     const deferred = readDeferred(cause);
     await this.#queue
       ?.add({
@@ -220,6 +223,7 @@ export class RuleMessages implements StepMessages {
       this.#reportDropped(messages.length, error);
       return { kind: 'refused', error };
     };
+    // `marks` are fingerprints that identify the step even if a new version of the rule has moved it.
     const send = this.#steps?.find(marks)?.send;
     if (send === undefined) return refuse(`the rule no longer has the step ${step}`);
     try {
@@ -232,6 +236,7 @@ export class RuleMessages implements StepMessages {
         limitKey,
         messages[0]?.to,
       );
+      // A pause means that the repeat limit has held the message back.
       return { kind: pauseMs === 0 ? 'sent' : 'held', pauseMs };
     } catch (thrown) {
       return this.#toResult(ClusterError.from(thrown, 'unavailable'), refuse);

@@ -70,6 +70,7 @@ export class RunningReceiver {
       logger,
       concerns: healthOf(host),
       send: (batch, cancel) => this.#sendBatch(batch, cancel),
+      // How many chat-sized batches of `notify` texts fit into one message of this receiver.
       textShares: () => bytesMaxOf(this.settings.type) / chatBytesMax,
       expired: (count) => logger.warn(droppedLogLine, { receiver: parts.name, count }),
       routing: {
@@ -157,6 +158,7 @@ export class RunningReceiver {
       const error = withoutCode(message);
       // The mail has reached its other recipients, who must not get it again with each retry.
       if (code === 'rejected' && ran === true) return { kind: 'sent', pauseMs, error, deferred: readDeferred(thrown) };
+      // A message with `to` is a retry for mail addresses that the server had deferred. A rejection of those is final.
       if (code === 'rejected' && batch.messages[0]?.to !== undefined) return this.#refuse(error);
       // Even a rejection is retried, because somebody may correct the receiver.
       return { kind: code === 'too-large' ? code : 'failed', error, retryAfterMs: readRetryAfterMs(thrown) };

@@ -138,6 +138,7 @@ async function post(
   }
   const resolveHidden = async (secret: LateSecret): Promise<string> =>
     secrets.addWithWords(await secrets.resolve(secret));
+  // The path and the query of a webhook URL often contain a token, so redact them from errors too.
   secrets.addWithWords(target.url.replace(/^\w+:\/\/[^/?]*/, ''));
   const headers: Record<string, string> = { 'content-type': 'application/json; charset=utf-8' };
   if (settings.webhook !== undefined) headers['idempotency-key'] = notice.id;

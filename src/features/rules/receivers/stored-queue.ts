@@ -93,6 +93,7 @@ const scanDelayMs = 50;
 const standbyMs = 1000;
 /** Number of consecutive failures at which a warning is raised. */
 const failingMin = 2;
+/** The key under which calls are routed to the owner. Its record is not a message. */
 const callKey = 'queue';
 const droppedLogLine = 'a notification that could not be sent is left out, because its alarm has changed';
 
@@ -407,6 +408,7 @@ export class StoredQueue {
       this.#pausedUntilMs = Math.max(this.#pausedUntilMs, clock.now() + (result.retryAfterMs ?? 0));
     }
     const wasFailing = this.findSendError() !== undefined;
+    // Expiry uses a conservative time, so that a clock that is ahead does not drop messages early.
     const wallMs = Math.floor(result.kind === 'sent' ? clock.wallMs() : cautiousMs(clock));
     const { expired, outdated } = machine.finish(batch, this.#limitDeferred(batch, result), clock.now(), wallMs);
     if (expired > 0) this.#deps.expired(expired);
@@ -422,7 +424,10 @@ export class StoredQueue {
     this.#scheduleScan();
   }
 
-  /** Drops the retries for deferred addresses once the queue is half full, to leave capacity for new alarms. */
+  /**
+   * Drops the retries for deferred addresses, which a mail server has temporarily rejected, once the queue is half
+   * full. That leaves capacity for new alarms.
+   */
   #limitDeferred({ messages }: Batch, result: SendResult): SendResult {
     if (result.kind !== 'sent' || result.deferred === undefined) return result;
     if ((this.#ofTenant?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;

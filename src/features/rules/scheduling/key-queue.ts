@@ -56,6 +56,7 @@ export class KeyQueue {
         if (!hasRun) this.#runNext(taken.key);
         deps.moved();
       },
+      // An entry that has already run must not count as lost.
       refuse: ({ hasRun }) => hasRun,
     });
   }
@@ -79,6 +80,8 @@ export class KeyQueue {
   mustWait({ event }: ForwardedEvent): boolean {
     const { scheduler } = this.#deps;
     if (this.#queue.size > 0) return true;
+    // Once the turn has no steps left, an event waits if it is large or if its rule has had long work before
+    // (`isHeavy`).
     return scheduler?.turn.stepsLeft === 0 && (scheduler.isHeavy || messageToHeapBytes(event) > smallBytesMax);
   }
 

@@ -31,6 +31,7 @@ export function sliceFlow(flow: FlowPlan, scheduler: RuleScheduler, meter: WorkM
         ? { ...step.work, steps: sliceList(step.work.steps) }
         : sliceWork(step.work, scheduler, meter),
     condition: step.condition && sliceValue(step.condition),
+    // `items` is the `forEach` expression, and `otherwise` the `else` branch.
     items: step.items && sliceValue(step.items),
     otherwise: step.otherwise && sliceList(step.otherwise),
     onFailure: step.onFailure && sliceList(step.onFailure),
@@ -43,6 +44,8 @@ function sliceWork(work: Exclude<StepWork, { steps: unknown }>, scheduler: RuleS
     ...work,
     create: (context) => {
       const node = work.create(context);
+      // `isOfProgram` marks a custom step. It may have side effects before its expressions, so it cannot be paused and
+      // repeated.
       const run: RuleNode['handle'] =
         work.isOfProgram === true
           ? (message, output) => scheduler.runOnce(meter, () => node.handle(message, output))

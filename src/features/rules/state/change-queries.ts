@@ -134,6 +134,7 @@ export class ChangeQueries {
   }
 
   #isWorthQuerying({ id, takenMs }: ForwardedEvent, bytes: number): boolean {
+    // `takenMs` is when the rule received the event.
     const isLone = id === undefined && Math.abs(takenMs - this.#lastMs) > burstGapMs;
     this.#lastMs = takenMs;
     if (isLone || this.#bytes + bytes > openBytesMax) return false;
@@ -212,6 +213,7 @@ export class ChangeQueries {
     else this.#queryAgain(query);
     // This node updates the counters, because only it knows whether the result is used.
     for (const [at, { taken, kept }] of unchanged.entries()) {
+      // `held` means that the event matched the rule, but caused no output.
       const outcome = outcomes[at] ?? 'held';
       if (outcome !== 'filtered') monitor.counters.matched += 1;
       monitor.ended(outcome, taken.event);

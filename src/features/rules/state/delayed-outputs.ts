@@ -70,6 +70,7 @@ export class DelayedOutputs {
     };
     this.#byKey.set(key, lines.set(line, waiting));
     this.#deps.count(record.length);
+    // Store the record with the next write of the slot. `outputMark` is the key prefix of output records.
     slot.changes.push({ key: outputMark + output.id, value: record });
   }
 

@@ -133,6 +133,7 @@ export class DryRun {
    * which may be a shallow copy if the rule orders readings.
    */
   changesAlarm(state: KeyState, event: RuleEvent, nowMs: number): boolean {
+    // `holdsMs` is the start of a `for` or `clearFor` wait, and `hits` are the matches counted for `times`.
     const { alarm, holdsMs, hits } = state;
     this.#attempt(state, event, nowMs);
     return state.alarm !== alarm || state.holdsMs !== holdsMs || state.hits !== hits;
@@ -146,6 +147,7 @@ export class DryRun {
     const state = new KeyState(key);
     if (!this.#attempt(state, event, nowMs)) return findReading(event, nowMs);
     if (state.reading !== undefined) return state.reading;
+    // If the missing field is nested in a property that the report does have, the report has replaced that property.
     const property = /^value\.properties\.([^.]+)\./.exec(this.plan.alarm?.findMissing(event) ?? '')?.[1];
     const isReplaced =
       property !== undefined && readField(readField(event.value, 'properties'), property) !== undefined;

@@ -74,6 +74,7 @@ function* endAlarms(
   } as const;
   const ended: Alarm[] = [];
   const isFull = countSteps(bytesPerSlice);
+  // Snapshot the alarms before the first pause, grouped by slot, the unit in which a node owns keys.
   const slots = keyed.freezeAlarms();
   if (isFull(slots.reduce((sum, { keys }) => sum + keys.length * frozenBytes, 0))) yield;
   for (const { keys, isServed } of slots) {
@@ -82,9 +83,11 @@ function* endAlarms(
       try {
         const { alarm, cause } = key.read() ?? {};
         if (alarm?.active !== true) continue;
+        // `notes` records alarm changes in the device history.
         if (host?.notes?.isOn === true) {
           noteAlarm(host.notes, removed, { ...alarm, ...end }, isServed ? cause : undefined);
         }
+        // An alarm that was raised during a mute has not been announced, so its end is not announced either.
         if (alarm.unannounced !== true) ended.push({ ...alarm, ...end, value: null });
         bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
       } catch (error) {

@@ -216,6 +216,7 @@ export interface ForwardedEvent {
 export function encodeEvent(codec: Codec, { key, takenMs, event, id }: ForwardedEvent): Uint8Array {
   const { topic, value, headers, source, captures, facts } = event;
   const fields: unknown[] = [key, takenMs, topic, value, headers, source, captures];
+  // The optional fields come last: the id, and the device attributes (`facts`).
   if (facts !== undefined) fields.push(id, facts);
   else if (id !== undefined) fields.push(id);
   return writeList(codec, fields);

@@ -33,6 +33,7 @@ export class IdleKeys {
     if (this.#forgetNext()) return true;
     if (Math.abs(nowMs - this.#searchedMs) < searchEveryMs) return false;
     this.#found = this.#search().toSorted((left, right) => right.usedMs - left.usedMs);
+    // If more than 1% of the keys were idle, the next search may follow without a pause.
     this.#searchedMs = this.#found.length > keyCount / 100 ? -Infinity : nowMs;
     return this.#forgetNext();
   }

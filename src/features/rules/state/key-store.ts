@@ -69,6 +69,7 @@ const alarmUseLagMs = 30_000;
  */
 export class KeyStore {
   machine: RuleMachine;
+  /** The timer queue of the keys. */
   wakes: WakeList = new WakeList();
   /** Number of keys in all slots, excluding unread ones. */
   size: number = 0;
@@ -330,6 +331,8 @@ export class KeyStore {
    * this version had before.
    */
   #swapRetained({ index }: OwnedSlot, key: string, stored: Uint8Array | undefined): Uint8Array | undefined {
+    // `spared` holds the retained records of earlier versions, and `listUndone` returns those that a rollback restores.
+    // A record fits this version if it has the same `shape`, a hash of the fields that determine what the state means.
     const retained = this.#deps.cluster?.spared;
     const fits = (record?: Uint8Array): boolean =>
       record !== undefined && readRecordHead(record).shape === this.machine.plan.shape;
@@ -478,6 +481,7 @@ export class KeyStore {
 
   #forget({ slot, key, usedMs }: IdleKey): boolean {
     if (this.#findIdle(slot, key)?.usedMs !== usedMs) return false;
+    // A key that only holds the position of its last report loses nothing that is worth a warning.
     const isMissed = this.machine.plan.ordersReadings ? this.find(slot, key)?.hasOnlyReading !== true : true;
     this.#delete(slot, key);
     if (isMissed) this.#deps.monitor.onEvicted(key);
@@ -496,6 +500,7 @@ export interface KeyUse {
   readonly usedMsMax: number;
 }
 
+/** Returns the latest time at which the last event can have been. `ownedMs` is when this node took over the slot. */
 function toLatestUseMs({ ownedMs }: OwnedSlot, { usedMs }: KeyState): number {
   return Math.max(usedMs, Math.min(usedMs + alarmUseLagMs, ownedMs));
 }

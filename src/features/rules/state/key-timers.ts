@@ -56,6 +56,8 @@ export class KeyTimers {
   /** Fires the timers that are due at `nowMs`, until about `bytesMax` of records are read. Returns the bytes read. */
   fireDue(nowMs: number, bytesMax: number): number {
     const { store, scheduler } = this.#deps;
+    // Defined if the timers have waited for `yieldMsMax`. They then run without waiting, until the rule's `sharedSteps`
+    // differs from this value, which means that one of them was expensive.
     const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? scheduler?.sharedSteps : undefined;
     if (lateSteps !== undefined && bytesMax > 0) this.#yieldedMs = Infinity;
     let bytes = 0;
@@ -85,6 +87,7 @@ export class KeyTimers {
     const waitMs = this.#findWaitMs(nowMs, mayYield);
     if (waitMs > 0) return void store.wakes.add(key, nowMs + waitMs);
     const state = store.find(slot, key);
+    // Entries of the timer queue are never cancelled, so this one may be stale.
     if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
     state.wakeMs = undefined;
     scheduler?.open();
@@ -100,6 +103,7 @@ export class KeyTimers {
     if (quota !== undefined) return quota.budget.isLowFor('work') || outbox.isTenantFull(0.5) ? quotaRetryMs : 0;
     if (!mayYield || scheduler?.mustYield !== true) return 0;
     this.#yieldedMs = Math.min(this.#yieldedMs, nowMs);
+    // Try again in a later turn of the event loop.
     return 1;
   }
 

@@ -147,6 +147,7 @@ export class KeyedRule {
           };
     this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#keyQueue }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
+    // `questions` is the transport of change queries, which check at the owner whether an event would change its key.
     const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
     const judge = (events: readonly ForwardedEvent[]): ChangeQueryResult =>
       deps.holdsTaken?.() === true || this.state.time.isStopped ? [] : this.state.evaluateQuery(events);
@@ -413,6 +414,7 @@ export class KeyedRule {
 
   #flush(index: number): void {
     const slot = this.state.wholeSlot(index);
+    // A record is deleted by the second sweep after its output has finished.
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
     if (slot === undefined) return;
     // Run the queued events now. Later events go straight to the next owner, and would overtake them.
@@ -464,6 +466,7 @@ export class KeyedRule {
     // The changes are stored with the response, so that a retried call counts once. The write at the end of the turn
     // releases their outputs.
     const { changes, confirmed } = state.store.takeChanges(slot);
+    // `others` are the further record changes that placement writes together with the response.
     return { answer: response, others: changes, confirmed };
   }
 
@@ -472,6 +475,7 @@ export class KeyedRule {
     if (request[0] === 'events') return this.#takeForwarded(slot, request[1], events);
     if (request[0] === 'latest') {
       this.state.writeForOthers(slot);
+      // `latestMark` is the key prefix of latest values. The prefix of event ids, `seenMark`, begins with it.
       return [...this.#role.placed.records(slot.index)].filter(
         ([name]) => name.startsWith(latestMark) && !name.startsWith(seenMark),
       );
@@ -482,6 +486,7 @@ export class KeyedRule {
       const pending = slot.pending.all().filter((one) => one.key === key).length;
       return known === undefined ? undefined : { ...store.machine.describe(known, time.now()), pending };
     }
+    // The request has a removal topic, so the device of the key was removed.
     if (request[2] !== undefined) {
       if (known !== undefined && isOfOtherProduct(known, request[2])) return undefined;
       this.state.readings.forget(key);
@@ -578,6 +583,7 @@ export class KeyedRule {
     const { codec, quota } = this.#deps;
     const idsMax = first?.key === singleKey ? singleIdsMax : slotIdsMax;
     slot.seen ??= new SeenIds(quota?.ids, this.#deps.clock);
+    // While the rule has a backlog, events may still be redelivered, so their ids must not expire.
     if (this.state.hasBacklog) slot.seen.renew();
     slot.changes.push(...slot.seen.add(codec, ids, this.state.time.now(), idsMax));
   }

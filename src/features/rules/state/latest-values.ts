@@ -73,6 +73,7 @@ export class LatestValues {
 
   /** Registers a record without decoding it. It is decoded in `readSome`, or when its topic is used. */
   postpone(unread: UnreadLatest): void {
+    // The key of a record is the prefix `latestMark` and the topic.
     const topic = unread.key.slice(latestMark.length);
     const others = this.#unread.get(topic)?.filter(({ slot }) => slot !== unread.slot) ?? [];
     this.#unread.set(topic, [...others, unread]);
@@ -132,6 +133,7 @@ export class LatestValues {
     }
     const largeBytes = this.#largeBytes;
     this.#put(topic, value ?? null, order);
+    // Refuse a value that has just become large, if large values were already at their limit.
     if (!wasLarge && this.#largeBytes > largeBytes && largeBytes >= this.#capacity.largeBytes) {
       this.#delete(topic);
       throw new ClusterError(

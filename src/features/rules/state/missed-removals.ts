@@ -84,6 +84,8 @@ export class MissedRemovals {
         const own = keyed?.findOwn(key);
         // The device may have come back since the directory responded.
         if (own?.usedMs !== usedMs) return;
+        // Clear the alarm unless the key may have had an event well after the removal. `usedMsMax` is an upper bound on
+        // the time of its last event. A device without a removal time stays.
         if (own.usedMsMax <= (timesMs[at] ?? -Infinity) + lateMs) await keyed?.forget(key, topic);
       }),
     );

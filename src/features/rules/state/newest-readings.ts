@@ -60,6 +60,8 @@ export class NewestReadings {
     entry.reading = reading;
     if (reading === undefined) return;
     const { 2: arrivedMs, 3: ownMs } = reading[1];
+    // A report from after this node took over the slot (`ownedMs`) cannot be older than one that an earlier owner
+    // evaluated. A device's own timestamp may be ahead by `skewMsMax`.
     entry.isNewest ||= (ownMs === undefined ? arrivedMs : ownMs - skewMsMax) > slot.ownedMs;
   }
 

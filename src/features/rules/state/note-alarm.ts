@@ -50,6 +50,7 @@ export function noteAlarm(
     value,
     id,
   });
+  // Make the acknowledgement of the event wait until the history has stored the change.
   if (cause !== undefined) OutputTracker.find(cause)?.waitFor(stored);
 }
 

@@ -35,8 +35,8 @@ export class PageSize {
 }
 
 /**
- * Returns the first `limit` keys with an active alarm that sort after `afterKey`. It sorts only a few pages, however
- * many alarms there are.
+ * Returns the first `limit` keys with an active alarm that sort after `afterKey`. Once a page is full, it skips keys
+ * beyond its end, so it sorts few keys however many alarms there are.
  */
 export function firstKeys(slots: readonly OwnedSlot[], afterKey: string, limit: number): string[] {
   let keys: string[] = [];

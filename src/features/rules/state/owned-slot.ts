@@ -22,6 +22,7 @@ export interface PendingOutput extends Live<PendingOutput> {
   readonly bytes: number;
   /** Heap that the output uses while it is decoded. */
   decodedBytes: number;
+  /** True once its own actions have completed. It stays pending until the earlier outputs of its key have ended too. */
   hasEnded: boolean;
   /** True if no earlier output of the same key is pending. */
   isFirst: boolean;
@@ -67,6 +68,7 @@ export class OwnedSlot {
   outputCount: number = 0;
   /** The keys that have changed since the last write. All other keys exist only as records. */
   changed: Map<string, KeyState> = new Map();
+  /** The keys whose last write the replicas have not confirmed yet. */
   readonly unconfirmedKeys: UnconfirmedKeys = new UnconfirmedKeys();
   /**
    * Unwritten last-use times of stored keys for which an event changed nothing else. They decide which key is evicted

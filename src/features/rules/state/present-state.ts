@@ -109,6 +109,7 @@ export class PresentState {
     const isFilled = alarm !== undefined && (window ?? alarm.times) === undefined && hasOwnKeys;
     this.#alarmSources = isFilled ? rule.from.filter(hasPresent) : [];
     this.#alarmPatterns = this.#alarmSources.flatMap((text) => parsePattern(text));
+    // Live events for which this predicate is true are skipped, and left to the last round.
     keyed.state.isJudgedLater = this.#alarmSources.length > 0 ? this.#isOfLostNode : undefined;
     if (this.#joinSources.length > 0) {
       const filled = Promise.resolve(fetched).then(() => this.#attempt(() => this.#fillJoins()));
@@ -240,11 +241,13 @@ export class PresentState {
     if (this.#alarmSources.length === 0 || this.#isStopped) return;
     const filter = createSubscriptionFilter(this.#alarmSources);
     const judged = new Set<string>();
+    // The rule adds each key whose alarm evaluates a live event during this round. Such a key needs no backfill.
     state.judgedKeys = judged;
     try {
       for await (const present of this.#each(this.#alarmSources)) {
         const { topic, sinceMs, mayReturn } = present;
         const bare = this.#toMessage(filter, topic, null);
+        // `mayReturn` marks a device that has lost its node and may still reconnect.
         if ((mayReturn === true && !isLast) || !this.#mayNeed(bare, sinceMs)) continue;
         await this.#evaluate(bare, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
       }
@@ -281,6 +284,7 @@ export class PresentState {
     // own fields may have been omitted since.
     for (const part of parts.slice(0, rule.plan.alarm?.readsAbsence() === true ? 1 : Infinity)) {
       const message = { ...bare, ...part };
+      // Throws once the outbox is half full, so that the backfill leaves room for live events.
       keyed.state.checkCapacity(0.5);
       await (facts === undefined ? begin(message) : facts.runOutput(message, begin, () => undefined));
     }

@@ -79,6 +79,7 @@ export class RemovedDevices {
     const [, product = '', id = ''] = device.map((segment) => segmentToText(segment));
     const [, ofProduct, ofId] = device;
     const name = `${ofProduct}/${ofId}`;
+    // Without `each` the rule has one key, which belongs to the device only if all patterns name exactly that device.
     if (this.#rule.each === undefined) {
       const isOnly = !name.includes('*') && this.#byDevice.get(name)?.length === this.#patternCount;
       return isOnly ? [singleKey] : [];
@@ -88,7 +89,8 @@ export class RemovedDevices {
     const keys = own.flatMap((pattern) => {
       const key = this.#keyOf(pattern, product, id);
       const hasId = key !== undefined && (key.includes(id) || key.includes(topicSegment(id)));
-      // Skip a key that other devices share, such as the name of the product.
+      // Skip a key that other devices share, such as the name of the product. That is detected by computing the key for
+      // another, invented id.
       return hasId && key !== this.#keyOf(pattern, product, `${id}2`) ? [key] : [];
     });
     return [...new Set(keys)];

@@ -242,9 +242,11 @@ export class RuleState {
     try {
       if (id === undefined) this.checkCapacity(1);
       state = this.#open(slot, key, event, takenMs);
+      // Take a shallow copy, to detect afterwards that the event has changed nothing and needs no write.
       if (this.#mayStay(slot, state, takenMs)) before = Object.assign({}, state);
       store.memory?.hold(slot, messageToHeapBytes(event));
       scheduler?.open();
+      // The time of a key must not go back, so the event is moved up to the key's last use, but by at most a minute.
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
       scheduler?.close();
       if (outcome === 'late') isSkipped = this.#noteLate(event);
@@ -321,7 +323,9 @@ export class RuleState {
     if (!isOrdered || this.readings.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
     if (this.hasBacklog) return false;
     const nowMs = this.time.now();
+    // An arrival count (index 1) of 0 means that the report passed no gateway, so the latest values cannot order it.
     if ((findOrder(event, nowMs)?.[1] ?? 0) === 0) return false;
+    // There is no CPU budget for a dry run, so assume that the report changes the alarm.
     if (scheduler?.mustYield === true || quota?.budget.isLowFor('work') === true) return true;
     const state = this.#copy(slot, key);
     scheduler?.open();
@@ -547,6 +551,7 @@ export class RuleState {
       scheduler?.close();
       return state;
     }
+    // `heardMs` is the start of the wait of a `silent` alarm.
     if (state.heardMs !== undefined && grown.heardMs !== state.heardMs) {
       // The event is refused, but it still shows that the device is not silent.
       state.heardMs = grown.heardMs;

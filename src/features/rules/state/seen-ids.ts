@@ -80,6 +80,7 @@ export class SeenIds {
     const changes: SlotChange[] = [];
     for (let [old] = this.#batches; old !== undefined; [old] = this.#batches) {
       if (this.#numbers.size <= idsMax && !this.#isOld(old, atMs)) {
+        // The batch is still needed. Evict it only if the tenant's account is full, and count that as an overflow.
         if (this.#account === undefined || this.#account.fill < 1) break;
         this.#account.overCount += old.ids.length;
       }

@@ -18,6 +18,7 @@ export function serveAlarmRequests(
 ): BusSubscription {
   const respond = ({ topic, captures, value, headers }: BusEvent): unknown => {
     const given = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
+    // If alarm changes are recorded in the history (`notes`), `by` must name the authenticated account.
     const request = host?.notes?.isOn === true ? inNameOfAccount(given, headers) : given;
     const [action, keyed] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', findKeyed()] as const;
     if (headers[scopedHeader] === undefined) return keyed?.request(action, request);

@@ -54,6 +54,7 @@ export interface QueuedMessage {
 export interface StepContent {
   readonly text: string;
   readonly event?: RuleMessage;
+  /** The key under which the step's repeat limit (`every`) throttles the message. */
   readonly limitKey?: string;
   /** Identifies the step across versions of the rule, in which its position may change. */
   readonly marks?: readonly string[];
@@ -290,6 +291,7 @@ export class MessageQueue {
     return { batches, nextMs };
   }
 
+  /** Records the result of sending a batch, and schedules the next attempt of its group. */
   finish({ group: name, messages }: Batch, result: SendResult, nowMs: number, wallMs: number): Losses {
     const group = this.#groups.get(name);
     if (group === undefined) return noLosses;
@@ -486,8 +488,8 @@ function dueMsOf({ dueMs, urgentMs, mayLeaveEarly, failures, waiting }: Group): 
 function chooseBatch({ waiting, capacity, failures }: Group, textShares: number): readonly QueuedMessage[] {
   const [first] = waiting.values();
   const sharesMax = Math.min(capacity, first?.content === undefined ? 1 : textShares);
-  // Skip sorting by urgency: unbatched messages of a step are sent without a pause, and after a failure `moveToEnd` has
-  // chosen the order.
+  // Only the message of a step with its own address has `content.event`. Skip sorting such messages by urgency:
+  // unbatched ones are sent without a pause, and after a failure `moveToEnd` has chosen the order.
   if (first?.content?.event !== undefined && (first.share >= 1 || failures > 0)) {
     return fill(waiting.values(), sharesMax);
   }
@@ -507,6 +509,7 @@ function fill(candidates: Iterable<QueuedMessage>, sharesMax: number): readonly 
   return messages;
 }
 
+/** Applies the failure of an attempt that the step has already made to the group. */
 function noteAttempt(group: Group, { error, retryAfterMs = 0 }: Arrival, nowMs: number): void {
   if (error !== undefined && group.failures === 0) [group.failures, group.error] = [1, error];
   if (retryAfterMs > 0) group.dueMs = Math.max(group.dueMs, nowMs + retryAfterMs);
