@@ -26,6 +26,7 @@ export function report(
   advice: string,
   about: FieldError['about'] = 'value',
 ): undefined {
+  // `of` names the owner of the options, such as `createNode`.
   const { of } = options;
   const name = pathToText([...(options.path ?? []), ...path]);
   const subject = of === undefined ? name : name === '' ? `the options of ${of}` : `option ${name}`;
@@ -41,8 +42,10 @@ export function reportExpected(field: Field, reading: ReadContext, about: FieldE
 function describe(field: Field, { value, typed, options }: ReadContext): string {
   if (value === null && options.from === 'file') return 'nothing';
   if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
-  // A secret may also be in the wrong field: inside a URL, or as the content of a file.
+  // A secret may also be in the wrong field: inside a URL, or as the content of a file. In the second case the value
+  // differs from `typed`, the text that the user wrote.
   const isRisky = typeof value === 'string' && (mayHoldSecret(value) || (typed ?? value) !== value);
+  // With `hidesTexts`, a scalar in place of a boolean or a collection is hidden: it may be a secret on the wrong line.
   const isHidden = options.hidesTexts === true && ['boolean', 'list', 'map', 'group'].includes(formOf(field).kind);
   return isRisky || isHidden || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
 }
@@ -60,6 +63,7 @@ export function expectedOf(field: Field): string {
   if (form.kind === 'choice') return form.words.length === 1 ? form.words.join('') : `one of ${form.words.join(', ')}`;
   if (form.kind === 'path') return form.takesPem ? 'a PEM text, or a path such as ./node.pem' : 'a path';
   if (form.kind === 'group') {
+    // Deprecated fields (`isOld`) are not suggested. Durations and sizes are listed under their name without the unit.
     const current = Object.entries(form.shape).filter(([, { traits }]) => traits.isOld !== true);
     return `an object of ${current.map(([name, one]) => unitNameOf(form.shape, name, one) ?? name).join(', ')}`;
   }
@@ -86,6 +90,7 @@ const expectedByKind = {
 function expectedInRange(form: Extract<Field['form'], { readonly min: number }>): string {
   const { kind, min } = form;
   const max = 'max' in form && form.max < Number.MAX_SAFE_INTEGER ? form.max : undefined;
+  // `lowest` is the minimum that goes without saying for this kind, and is not mentioned.
   const range = (lowest: number, show: (limit: number) => string = String, unit = ''): string => {
     if (max !== undefined) return ` from ${show(min)} to ${show(max)}${unit}`;
     return min > lowest ? ` of at least ${show(min)}${unit}` : '';

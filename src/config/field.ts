@@ -92,9 +92,12 @@ export interface Range {
 }
 
 /**
- * The form of a field that has no nested fields. `bare` is the unit of a number that is given without one. A secret
- * with `isLate` is resolved at each use instead of when it is read. `holds` validates a value that can only be set in
- * code.
+ * The form of a field that has no nested fields.
+ * - `bare` is the unit of a duration that is given as a number without one.
+ * - `words` are the allowed values of a choice.
+ * - A secret with `isLate` is resolved at each use instead of when it is read.
+ * - `data` accepts any value that a file can hold.
+ * - `code` is a value that can only be set in code, such as a function. `holds` validates it.
  */
 export type LeafForm =
   | ({ readonly kind: 'text'; readonly pattern: RegExp | undefined } & Range)
@@ -108,8 +111,12 @@ export type LeafForm =
   | { readonly kind: 'code'; readonly holds: (value: unknown) => boolean };
 
 /**
- * The kind of a field, with its constraints and nested fields. A list with `single` also accepts one item, or with
- * `commas` a comma-separated string. The `tag` of a union is the name of the field that selects the group.
+ * The kind of a field, with its constraints and nested fields.
+ * - A `list` with `single` also accepts one item, or with `commas` a comma-separated string.
+ * - A `union` is one of several groups. `tag` is the name of the field that selects the group.
+ * - `either` accepts a value that fits one of its choices.
+ * - `lazy` returns its field on demand, which allows recursive declarations.
+ * - `converted` reads the field `from`, and passes the result to `convert`.
  */
 export type Form =
   | LeafForm
@@ -145,6 +152,7 @@ type Without<Name, Unit extends string> = Name extends `${infer Stem}${Unit}`
   : Name extends `${infer Stem}${Unit}Max`
     ? `${Stem}Max`
     : never;
+/** The short name of a field, or `never` if it has none or another field has that name. */
 type UnitName<S extends Shape, Name extends keyof S> = Exclude<WithoutUnit<Name, Given<S[Name]>>, keyof S>;
 
 /**
@@ -152,15 +160,17 @@ type UnitName<S extends Shape, Name extends keyof S> = Exclude<WithoutUnit<Name,
  * such as `5s` goes under the short name.
  */
 type GivenAt<S extends Shape, Name extends keyof S> = [UnitName<S, Name>] extends [never] ? Given<S[Name]> : number;
+/** True if the declared name must be present. A required field with a short name may be given under either name. */
 type IsNeeded<S extends Shape, Name extends keyof S> =
   PresenceIn<S[Name]> extends 'required' ? ([UnitName<S, Name>] extends [never] ? true : false) : false;
 
 /**
- * Evaluates to `To` for every field name, but keeps doc comments. TypeScript keeps the doc comment of a mapped property
- * only if the new key is assignable to the old one. It checks that once, with `string` in place of `Name`, and then
- * this type gives `From`. So `drain` gets the hover text of `drainMs`.
+ * Renames a key of a mapped type to `To` without losing its doc comment, so that `drain` gets the hover text of
+ * `drainMs`. TypeScript keeps the comment only if the new key is assignable to the old one. It checks that once, with
+ * `string` in place of `Name`; this type then gives `From`, which passes. For every real field name it gives `To`.
  */
 type Renamed<Name, From, To> = Name extends string ? (string extends Name ? From : To) : never;
+/** Merges an intersection into one object type, which editors display more clearly. */
 type Flat<T> = { [Name in keyof T]: T[Name] };
 
 /** The object type that a program may pass for a shape. */
@@ -224,7 +234,10 @@ export interface ReadOptions {
    * @defaultValue it stays as it is
    */
   readonly toPath?: (path: string) => string;
-  /** The variables that secrets may name. @defaultValue their names are checked, and a stand-in takes the place of the value */
+  /**
+   * The environment variables that secrets may refer to, with placeholders such as `${NAME}`.
+   * @defaultValue their names are checked, and a stand-in takes the place of the value
+   */
   readonly variables?: Variables | undefined;
   /** Secrets may name only variables that begin with this. */
   readonly variablePrefix?: string;

@@ -57,6 +57,7 @@ export function defaultOf(field: Field, hasUnits: boolean): unknown {
   const form = formOf(field);
   if (form.kind === 'group') return undefined;
   if (!hasUnits || typeof defaultValue !== 'number') return defaultValue;
+  // `bare` is the unit of a number without one. It is milliseconds unless it is `s`.
   if (form.kind === 'duration') return durationToText(form.bare === 's' ? defaultValue * 1000 : defaultValue);
   return form.kind === 'size' && defaultValue % 1024 === 0 ? sizeToText(defaultValue) : defaultValue;
 }
@@ -88,6 +89,7 @@ function formToSchema(form: ReturnType<typeof formOf>, context: ResolvedContext)
     };
   }
   if (form.kind !== 'list') return leafToSchema(form, context.isFile);
+  // A list with `single` also accepts one item by itself.
   if (form.single === false) return { type: 'array', items: fieldToSchema(form.item, below('items')) };
   const one = fieldToSchema(form.item, below('anyOf/0'));
   return { anyOf: [one, { type: 'array', items: { $ref: `${context.pointer}/anyOf/0` } }] };
@@ -111,12 +113,14 @@ function groupToSchema(shape: Shape, context: ResolvedContext, given: JsonSchema
     const shown = first === name ? field : underUnitName(field);
     properties[first] = fieldToSchema(shown, { ...context, pointer });
     for (const other of spellings.filter((spelling) => spelling !== first)) {
+      // The name with the unit (`drainMs`) accepts a plain number, so it cannot refer to the schema of the short name.
       const takesNumber = shown !== field && !bothCases(first).includes(other);
       patternProperties[`^${other}$`] = takesNumber ? formToSchema(formOf(field), context) : { $ref: pointer };
     }
     if (field.traits.required === true) needed.push([...new Set(spellings)]);
   }
   const required = needed.filter((names) => names.length === 1).flat();
+  // A required field with several spellings must be present under any one of them.
   const allOf = needed.filter((names) => names.length > 1).map((names) => ({ anyOf: names.map(requiring) }));
   return {
     type: 'object',
@@ -143,6 +147,7 @@ function requiring(name: string): JsonSchema {
 }
 
 const numberText = String.raw`^\d+(\.\d+)?`;
+/** A secret may be given as `{ env: NAME }` or `{ file: PATH }`. */
 const namedSecret = ['env', 'file'].map((source) => ({
   type: 'object',
   properties: { [source]: { anyOf: [{ type: 'string' }, { type: 'number' }] } },
@@ -150,6 +155,7 @@ const namedSecret = ['env', 'file'].map((source) => ({
   additionalProperties: false,
 }));
 
+/** False for a huge numeric bound, which only means "no limit" and is omitted from the schema. */
 function isLimit(value: unknown): boolean {
   return typeof value !== 'number' || Math.abs(value) < Number.MAX_SAFE_INTEGER;
 }
@@ -170,11 +176,12 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
     return { anyOf: [{ type: 'string', pattern: `${numberText} ?([KMGTkmgt]i?)?[Bb]?$` }, schema] };
   }
   if (!isFile) return schema;
-  // A placeholder may be shorter than the secret must be.
+  // No minimum length here: a placeholder such as `${KEY}` may be shorter than the secret must be.
   if (form.kind === 'secret' || (form.kind === 'path' && form.isSecret)) {
     return { anyOf: [{ type: 'string' }, { type: 'number' }, ...namedSecret] };
   }
   const isText = form.kind === 'text' || form.kind === 'name';
+  // YAML reads an unquoted `123` or `true` as a number or boolean. A file may use those in place of a string.
   return isText ? { anyOf: [schema, { type: 'number' }, { type: 'boolean' }] } : schema;
 }
 

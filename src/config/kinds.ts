@@ -147,7 +147,10 @@ export function size<const T extends Limited<number | Size, number | Size> = Tra
   return { form: { kind: 'size', ...rangeOf(traits, 1, findSizeBytes) }, traits: traits ?? {} };
 }
 
-/** The path of a file or directory. In a file, a relative path is resolved against the directory of that file. */
+/**
+ * The path of a file or directory. In a config file, a relative path is resolved against the directory of that config
+ * file.
+ */
 export function path<const T extends Traits<string> = Traits<never>>(
   traits?: Only<T, Traits>,
 ): Field<string, string, PresenceOf<T>> {
@@ -284,8 +287,13 @@ export function having<F extends Field, const T extends Traits<Given<F>>>(
   return { form: field.form, traits: { ...field.traits, ...traits } };
 }
 
+/** The presence (required, defaulted or optional) that the new traits declare, or else that of the field. */
 type PresenceAfter<F extends Field, T> = Presence & (PresenceOf<T> extends 'optional' ? PresenceIn<F> : PresenceOf<T>);
 
+/**
+ * Returns `min` and `max` as numbers. `lowest` is the default minimum, and `find` parses a limit with a unit, such as
+ * `1d`.
+ */
 function rangeOf(
   traits: Limited<unknown, number | string> | undefined,
   lowest: number,

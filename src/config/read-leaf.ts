@@ -32,6 +32,7 @@ export function readLeaf(field: Field, form: LeafForm, context: ReadContext): un
   }
   const isSecret = form.kind === 'secret' || (form.kind === 'path' && form.isSecret);
   const value = isSecret ? readSecret(field, form, context) : fromText(form, parseRadix(form, context));
+  // A late secret is returned as its parts, and `undefined` means that an error was recorded.
   if (isSecret && typeof value !== 'string') return value;
   if (is(schemaOf(form), value)) {
     if (!isSecret) warnOfPlaceholder(value, context);
@@ -52,13 +53,14 @@ function isGrouped({ kind }: LeafForm, context: ReadContext): boolean {
   );
 }
 
+/** Resolves a relative path. PEM text, which some path fields accept too, is left unchanged. */
 function resolvePath(given: string, { toPath }: ReadOptions): string {
   return toPath === undefined || given.includes('-----BEGIN') ? given : toPath(given);
 }
 
 /**
- * Warns about a placeholder outside a secret, where it is not expanded. Only a config file gets the warning, because in
- * a resource such a string is often a template.
+ * Warns about a placeholder outside a secret, where it is not expanded. Only a config file gets the warning. In a
+ * resource such as a rule, which is read with a `variablePrefix`, such a string is often a template.
  */
 function warnOfPlaceholder(value: unknown, { path, options: { warn, variablePrefix } }: ReadContext): void {
   if (warn === undefined || variablePrefix !== undefined || typeof value !== 'string') return;
@@ -82,6 +84,7 @@ function fromText(form: LeafForm, context: ReadContext): unknown {
   const { value, options } = context;
   const isCode = (options.from ?? 'code') === 'code';
   if (form.kind === 'duration') return toMs(form, context, isCode);
+  // A size string from a program must have a unit, so one that ends in a digit is left to fail validation.
   if (form.kind === 'size' && typeof value === 'string' && !(isCode && /\d$/.test(value))) return toBytes(value);
   const text = isCode ? undefined : findText(form, context);
   if (text === undefined || form.kind === 'data' || form.kind === 'code') return value;
@@ -110,6 +113,7 @@ function toBytes(text: string): number | undefined {
  * no unit.
  */
 function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: ReadContext, isCode: boolean): unknown {
+  // `bare` is the unit of a number without one. `needsUnit` is set if the value was given under the name without `Ms`.
   const bare = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
   const amount = isCode ? value : (findNumber(value) ?? value);
   if (typeof amount === 'string') return findDurationMs(amount);
@@ -163,6 +167,10 @@ function readSecret(field: Field, form: LeafForm, context: ReadContext): string 
   }
 }
 
+/**
+ * Returns the parts of a secret, or `undefined` if the value has the wrong type. Placeholders are expanded only in
+ * files.
+ */
 function findSecretParts(context: ReadContext, isLate: boolean): LateSecret | undefined {
   const { value, options } = context;
   const { from = 'code' } = options;
@@ -179,8 +187,8 @@ function findSecretParts(context: ReadContext, isLate: boolean): LateSecret | un
 }
 
 /**
- * Reads `{ env: NAME }` or `{ file: PATH }`. Returns `undefined` if neither key is present, and no parts after it has
- * recorded an error.
+ * Reads `{ env: NAME }` or `{ file: PATH }`. Returns `undefined` if neither key is present. If the reference is
+ * malformed, records an error and returns an empty list.
  */
 function findSecretReference(value: Readonly<Record<string, unknown>>, context: ReadContext): LateSecret | undefined {
   const key = Object.keys(value).find((one) => /^(?:env|file)$/i.test(one));
@@ -199,6 +207,7 @@ function findSecretReference(value: Readonly<Record<string, unknown>>, context: 
 function joinParts({ traits }: Field, parts: LateSecret, options: ReadOptions): string {
   let text = '';
   for (const part of parts) {
+    // A variable that is the value of a URL's query parameter is percent-encoded, so that it stays one parameter.
     const isParameter = traits.isUrl === true && typeof part !== 'string' && text.endsWith('=') && text.includes('?');
     const value = resolvePart(part, options);
     text += isParameter ? encodeURIComponent(value) : value;

@@ -76,6 +76,7 @@ export function readDocument<F extends Field>(
  */
 export function readValue(field: Field, context: ReadContext): unknown {
   const { prepare } = field.traits;
+  // `prepare` rewrites an older form of the value. A converted field runs it when it reads its inner field.
   if (prepare === undefined || field.form.kind === 'converted') return readForm(field, context);
   return readForm(field, { ...context, value: prepare(context.value) });
 }
@@ -101,7 +102,8 @@ function readMap(field: Field, { item, max = Infinity }: Form & { kind: 'map' },
   if (names.length > max) return report(context, `give at most ${max} names, not ${names.length}`);
   const entries = readEach(names, context, (name): [string, unknown] => {
     const part = stepInto(context, name);
-    // A tag may be empty, or be the word `null`.
+    // YAML reads an empty value or the word `null` as null. In a map of strings, such as tags, use the text as it was
+    // written.
     const isText = item.form.kind === 'text' && part.value === null && part.typed !== undefined;
     return [name, readValue(item, isText ? { ...part, value: part.typed } : part)];
   });
@@ -138,6 +140,7 @@ function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: strin
   const { options, faults } = context;
   if (!isRecord(context.value)) return reportExpected(field, context, 'type');
   const isCode = (options.from ?? 'code') === 'code';
+  // For backward compatibility, a group may let programs pass `null` fields or unknown fields.
   const forgives = isCode ? field.traits.forgives : undefined;
   const value = isCode ? withInherited(context.value, shape) : context.value;
   const result: Record<string, unknown> = {};
@@ -167,8 +170,8 @@ function isNullAbsent({ form, traits }: Field, { allowsEmpty }: ReadOptions): bo
 }
 
 /**
- * Adds the inherited getters and methods of a class instance to its own fields. Otherwise a hook that forbids something
- * would be silently ignored.
+ * Adds the inherited getters and methods of a class instance to its own fields. Otherwise an option that is implemented
+ * as a method, such as an authorization hook, would be silently ignored.
  */
 function withInherited(given: object, shape: Shape): object {
   const inherited: Record<string, unknown> = {};
@@ -251,7 +254,8 @@ function unknownFieldError(shape: Shape, key: string, { value, path, options }: 
   const owner = pathToText([...(options.path ?? []), ...path]);
   const fieldError = (message: string): FieldError => ({ path: [...path, key], about: 'name', message });
   const within = owner === '' ? '' : `${owner}: `;
-  // In both cases YAML has parsed a value as a key. It may be a secret, so the error does not show it.
+  // In the next two cases YAML has parsed a value as a key: `key:secret` without a space, or the text after a comma
+  // inside `{ }`. It may be a secret, so the error does not show it.
   if (key.includes(':')) return fieldError(`${within}a colon needs a space after it`);
   if (meant === undefined && partOf(value, key) === null && Object.values(shape).some(holdsSecret)) {
     return fieldError(
@@ -270,6 +274,7 @@ function readList(field: Field, { item, single, min, max }: Form & { kind: 'list
       ? readEach(items, context, (one, index) => readValue(item, toContext(one, index)))
       : report(context, `give ${expectedOf(field)}, not ${items.length} items`);
   if (Array.isArray(value)) return readItems(value, (_, index) => stepInto(context, index));
+  // With `single`, one value counts as a list of one. With `single: 'commas'`, a string is split instead.
   if (single === false) return reportExpected(field, context, 'type');
   if (single === true || typeof value !== 'string') return readItems([context], (one) => one);
   return readItems(splitList(value), (text) => ({ value: text, typed: text, path, options, faults }));
@@ -303,6 +308,7 @@ function readEither(field: Field, choices: readonly Field[], context: ReadContex
     const errors: FieldError[] = [];
     const value = readValue(choice, { ...context, faults: errors });
     if (errors.length === 0) return value;
+    // A type error at this very path means that the value was not meant for this choice.
     if (!errors.some(({ about, path }) => about === 'type' && path.length === context.path.length)) closest ??= errors;
   }
   if (closest === undefined) return reportExpected(field, context, 'type');

@@ -21,6 +21,7 @@ export function secrecyAt(field: Field, path: FieldPath): Secrecy {
   if (form.kind === 'lazy') return secrecyAt(form.get(), path);
   if (form.kind === 'either') return strictest(form.choices, path);
   if (form.kind === 'union') return strictest(Object.values(form.groups), path);
+  // A list may be written as a single item, and the path then has no index.
   if (form.kind === 'list') return secrecyAt(form.item, typeof step === 'number' ? rest : path);
   if (form.kind === 'secret' || (form.kind === 'path' && form.isSecret)) {
     // `{ env: NAME }` and `{ file: NAME }` only say where the secret is.

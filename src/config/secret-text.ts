@@ -20,10 +20,11 @@ export type LateSecret = readonly SecretPart[];
  */
 export function splitSecret(text: string): LateSecret {
   return text.split(/(\$\$\{|\$\{[^}]*\}?)/).flatMap((token, index): SecretPart[] => {
+    // `split` with a capture group puts the literal text at even indexes, and the matches at odd ones.
     if (index % 2 === 0) return token === '' ? [] : [token];
     if (token === '$${') return ['${'];
-    // Without a closing brace, the match is the rest of the string. Requiring the brace would search from each `${`,
-    // which takes quadratic time.
+    // A `${` without a closing brace matches the rest of the string. If the pattern required the brace, it would search
+    // to the end from each `${`, which takes quadratic time.
     if (!token.endsWith('}')) {
       if (!unclosed.test(token)) return [token.replaceAll('$${', '${')];
       // The name may be the end of a password, so the error does not show it.
@@ -57,8 +58,8 @@ export function findPlaceholderWarning(text: string): string | undefined {
 }
 
 /**
- * Throws unless a variable has the required prefix. A resource chooses the servers it connects to, so without the
- * prefix its author could send any secret of a node there.
+ * Throws unless a variable has the required prefix. The author of a resource chooses the servers that it connects to,
+ * and could otherwise send any environment variable of a node to one of them.
  */
 export function checkVariablePrefix(name: string, prefix: string): void {
   if (name.startsWith(prefix)) return;

@@ -101,6 +101,8 @@ export function toFileShape(shape: Shape): Shape {
     const { path, field } = setting;
     const key = findShortKey(setting);
     if (key !== undefined) return [[key, toOptional(field)]];
+    // If the short key is the name of the setting's own group, that key accepts either the setting's value or the whole
+    // group.
     const [group = '', name = ''] = path;
     const whole = long[group];
     if (field.traits.key === undefined || whole === undefined) return [];

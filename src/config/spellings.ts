@@ -1,4 +1,7 @@
-/** Maximum number of tracked names. With more, the values are mostly unique, so new ones are not compared. */
+/**
+ * Maximum number of distinct names that are tracked. With more, the values are mostly unique, so new ones are not
+ * compared.
+ */
 const wordsMax = 100_000;
 /** Length limit of a tracked name. A longer string is unlikely to be a name or keyword. */
 const wordLengthMax = 256;
@@ -8,7 +11,7 @@ const wordLengthMax = 256;
  * punctuation. The cluster treats them as different names, while people expect `BOILER` to mean `boiler`.
  */
 export class Spellings {
-  /** The first spelling of each word. */
+  /** The first spelling of each name, by its kind and normalized form. */
   readonly #first = new Map<string, string>();
   readonly #seen = new Set<string>();
 
@@ -20,6 +23,7 @@ export class Spellings {
     if (text.length > wordLengthMax || this.#seen.has(`${what} ${text}`)) return undefined;
     const word = `${what} ${text.normalize('NFKC').toLowerCase()}`.replace(/[.,;]$/, '');
     const first = this.#first.get(word);
+    // Variants of tracked names are still reported after the limit, up to twice as many entries.
     if (this.#seen.size >= (first === undefined ? wordsMax : 2 * wordsMax)) return undefined;
     this.#seen.add(`${what} ${text}`);
     if (first === undefined) return void this.#first.set(word, text);

@@ -16,11 +16,13 @@ const months = 'january february march april may june july august september octo
 const weekday = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]{0,6},? /i;
 /** Matches the end of an interval such as `2026-01-31 08:00 to 2026-01-31 09:00`, of which only the start is used. */
 const intervalEnd = / (?:to|-) \d+[-/.]\d+[-/.]\d.*$/;
+/** Formats whose order is unambiguous: the year comes first with four digits, or the month is a name. */
 const dateForms = [
   /^(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)/,
   /^(?<day>\d\d?)\.?[ /-](?<month>[a-z]{3,9})\.?[ /-](?<year>\d{4}|\d\d)/i,
   /^(?<month>[a-z]{3,9})\.? (?<day>\d\d?),? (?<year>\d{4})/i,
 ];
+/** Three numbers with the same separator, such as `03/04/26`, whose order is ambiguous. */
 const yearLast = /^(\d\d?)([-/.]) ?(\d\d?)\2 ?(\d{4}|\d\d)/;
 /**
  * Date formats that a column title can name. `YYYY-MM-DD` is not among them: above dates such as `10/12/26`, it only
@@ -47,6 +49,7 @@ export function findTimeOfDay(text: string): string | undefined {
   if (hour === undefined || (half !== undefined && Number(hour) > 12)) return undefined;
   const hours = half === undefined ? hour : String((Number(hour) % 12) + (/p/i.test(half) ? 12 : 0));
   const offset = zone.replace(/^(?:UTC|GMT)$/i, 'Z').replace(/^(?:UTC|GMT)/i, '');
+  // Pad a one-digit offset: `+5` becomes `+05`. The replacement is `$1`, a zero, and `$2`.
   return hours.padStart(2, '0') + rest + offset.replace(/^([+-])(\d(?::\d\d)?)$/, '$10$2');
 }
 
@@ -78,7 +81,9 @@ export class DateColumn {
     if (this.#titleOrder !== undefined && this.#example !== undefined) return [this.#titleOrder];
     const fitting = [...this.#fitting.keys()];
     const near = [...this.#fitting].filter(([, { first, last }]) => last - first < wrongSpanYears);
-    // A long span rules out only the rare order, `ymd`: 31/12/14 to 31/12/25 are unlikely to be twelve days of 2031.
+    // Rule out `ymd` if it spreads the dates over many years while another order does not. For example, a month of
+    // dates from 01/12/25 to 31/12/25 would span 2001 to 2031. The other orders are common, so a long span does not
+    // rule them out.
     const isYearLast = !this.#isMonthly && near.length > 0 && near.every(([order]) => order !== 'ymd');
     return isYearLast ? fitting.filter((order) => order !== 'ymd') : fitting;
   }
@@ -88,6 +93,7 @@ export class DateColumn {
     return this.#example;
   }
 
+  /** Adds a cell to the evidence, and drops the orders under which it is not a valid date. */
   learn(text: string): void {
     const meanings = toMeanings(text);
     const valid = orders.filter((order) => meanings[order] !== undefined);
@@ -120,6 +126,7 @@ export class DateColumn {
   }
 }
 
+/** Returns the date if all `valid` orders agree on it. */
 function findOnly(meanings: Meanings, valid: readonly DateOrder[]): string | undefined {
   const [only, other] = new Set(valid.map((order) => meanings[order]));
   return other === undefined ? only : undefined;
@@ -147,7 +154,7 @@ function toMeanings(cell: string): Meanings {
 
 function toOrderedMeanings(text: string): Meanings {
   const [date, first = '', , second = '', last = ''] = yearLast.exec(text) ?? [];
-  // `1.2.10` is a version.
+  // A short text with dots, such as `1.2.10`, is a version number.
   if (date === undefined || (text.length < 8 && hasDots(text))) return {};
   const rest = text.slice(date.length);
   return {
@@ -160,6 +167,7 @@ function toOrderedMeanings(text: string): Meanings {
 function joinDate(year: string, month: string, day: string, rest: string): string | undefined {
   const number = Number(month) || months.findIndex((name) => name.startsWith(month.toLowerCase())) + 1;
   if (number < 1 || number > 12 || Number(day) < 1 || Number(day) > 31) return undefined;
+  // Two-digit years mean 1970 to 2069.
   const fullYear = year.padStart(4, Number(year) < 70 ? '20' : '19');
   const date = `${fullYear}-${String(number).padStart(2, '0')}-${day.padStart(2, '0')}`;
   if (rest === '') return date;

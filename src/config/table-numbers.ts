@@ -23,6 +23,7 @@ export interface NumberHints {
 type Tally = Map<DecimalSign, number>;
 
 const signs: readonly DecimalSign[] = ['.', ','];
+/** The numbers that are valid with each decimal separator, with an optional exponent or grouped thousands. */
 const forms = {
   '.': /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([,'’\s])\d{3}(?:\1\d{3})*(?:\.\d+)?)$/i,
   ',': /^[+-]?(?:(?:\d+(?:,\d*)?|,\d+)(?:e[+-]?\d+)?|[1-9]\d{0,2}([.'’\s])\d{3}(?:\1\d{3})*(?:,\d+)?)$/i,
@@ -97,17 +98,23 @@ export class TableNumbers {
     return signs.filter((sign) => sign === (this.#hints.given ?? sign) && forms[sign].test(text));
   }
 
+  /**
+   * Chooses the decimal separator for a cell that is valid with both, or returns `undefined` if the evidence does not
+   * decide. The column's own evidence is preferred to that of the whole table.
+   */
   #choose(column: string, text: string): DecimalSign | undefined {
     if (!/[.,]/.test(text)) return '.';
     const defaultSeparator = defaultSeparators[this.#hints.delimiter ?? ''];
     const own = this.#columnTallies.get(column);
     const shown = own !== undefined && own.shown.size > 0 ? own.shown : this.#tableTally;
     const [sign, other] = shown.keys();
+    // Without any evidence, accept only the default separator, and only if the cell contains it.
     if (sign === undefined) return [defaultSeparator ?? '.'].find((one) => text.includes(one));
     if (other !== undefined) return undefined;
     if (text.includes(sign)) return sign;
-    // Another column may hold versions such as 1.2. So if the delimiter disagrees, evidence from other columns must not
-    // make a number a thousand times larger.
+    // From here on, the separator in the cell would be read as grouping thousands, which makes the number a thousand
+    // times larger. Evidence from other columns, which may hold versions such as 1.2, is not enough for that if the CSV
+    // delimiter suggests the opposite.
     if (shown === this.#tableTally && defaultSeparator === toOther(sign)) return undefined;
     return isStray(sign, shown, own?.open) ? undefined : sign;
   }

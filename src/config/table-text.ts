@@ -32,6 +32,7 @@ export function checkCells(cells: readonly string[]): void {
  */
 export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => string {
   let decoder: Decoder | undefined;
+  // `lines` is the current line number. `tail` is the last two characters, to find mojibake that spans two chunks.
   let [lines, isFirst, tail] = [1, true, ''];
   /** Buffers the first non-ASCII bytes until there are enough for a whole character. */
   let held: Uint8Array = new Uint8Array();
@@ -47,8 +48,8 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
       // Without `stream`, some versions of Node.js take Windows-1252 for Latin-1.
       text = used.decode(bytes, { stream: true }) + (isLast ? used.decode() : '');
     } catch {
-      // The decoder's error has no position, so decode again leniently to find it. A chunk may begin inside a
-      // character.
+      // The decoder's error has no position, so decode again leniently, and take the text before the first replacement
+      // character. Skip leading ones, because a chunk may begin inside a character.
       return refuse(
         new TextDecoder()
           .decode(bytes)
@@ -75,9 +76,11 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
 
 /** Returns a decoder if the first bytes of the file identify the encoding. Throws for unsupported formats. */
 function readStart(start: Uint8Array): Decoder | undefined {
+  // D0 CF begins the binary container of `.xls` files.
   if (start[0] === 0xd0 && start[1] === 0xcf) throw invalid('this is an old workbook: save it as .xlsx or as CSV');
   const encoding = findEncoding(start);
   if (encoding === 'utf-32') throw invalid('this file is in UTF-32: save it as UTF-8');
+  // UTF-8 is certain only with a byte order mark, which begins with EF.
   return encoding === 'utf-8' && start[0] !== 0xef ? undefined : new TextDecoder(encoding, { fatal: true });
 }
 
@@ -86,6 +89,7 @@ function findDecoder(bytes: Uint8Array): Decoder | undefined {
   const at = bytes.findIndex((byte) => byte > 0x7f);
   if (at < 0) return undefined;
   const first = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes.subarray(at, at + characterBytesMax));
+  // EF BF begins a replacement character that is really in the file, and is valid UTF-8.
   const isUtf8 = !first.startsWith('\uFFFD') || (bytes[at] === 0xef && bytes[at + 1] === 0xbf);
   return new TextDecoder(isUtf8 ? 'utf-8' : 'windows-1252', { fatal: true, ignoreBOM: true });
 }

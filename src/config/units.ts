@@ -7,6 +7,7 @@ export type Size = `${number}${'B' | `${'K' | 'M' | 'G' | 'T'}${'B' | 'iB'}`}`;
 /** The unit of a number that is given without one, or `refused` if a unit is required. */
 export type BareUnit = 'ms' | 's' | 'refused';
 
+/** Each entry is the unit's symbol, its length in milliseconds, and its accepted spellings. */
 const timeUnits = [
   ['d', 86_400_000, /^(?:d|days?)$/i],
   ['h', 3_600_000, /^(?:h|hours?)$/i],
@@ -30,6 +31,7 @@ export function findSizeBytes(text: string): number | undefined {
   const [, amount, unit = ' '] = /^(\d+(?:\.\d+)?)\s?(?:([kmgt])i?)?b?$/.exec(text.trim().toLowerCase()) ?? [];
   // `1.024` may be a thousand and twenty-four, as many countries write it.
   if (amount === undefined || (unit === ' ' && amount.includes('.'))) return undefined;
+  // The position in `' kmgt'` is the power of 1024. A space stands for plain bytes.
   const bytes = Math.round(Number(amount) * 1024 ** ' kmgt'.indexOf(unit));
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }

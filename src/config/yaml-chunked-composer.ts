@@ -16,7 +16,9 @@ type Collection = CST.BlockMap | CST.BlockSequence | CST.FlowCollection;
 type Item = CST.CollectionItem;
 type ComposerOptions = ConstructorParameters<typeof Composer>[0];
 
-/** Number of names, values and comments per chunk. Composing them takes a few milliseconds. */
+/**
+ * Size of a chunk, as a weight: the number of its names, values and comments. Composing them takes a few milliseconds.
+ */
 const chunkWeight = 2000;
 /** Characters per chunk of a double-quoted string, which the composer reads slowly, one character at a time. */
 const stringChunkLength = 32_768;
@@ -73,6 +75,10 @@ export class ChunkedComposer {
     if (this.#warnings.length > 0) tree.warnings = [...this.#warnings, ...tree.warnings].toSorted(byOffset);
   }
 
+  /**
+   * Processes a collection or a long string, and returns the weight that is left for the composer. `mayCut` is false
+   * inside a collection that cannot be split.
+   */
   *#cutPart(token: Collection | CST.FlowScalar, marks: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
     if ('items' in token) return yield* this.#cutIn(token, marks, mayCut);
     // Leave a tagged string to the composer, because the tag determines its meaning.
@@ -98,8 +104,8 @@ export class ChunkedComposer {
       const chunk = `"${source.slice(start, end)}${end < source.length ? '"' : ''}`;
       const part = { type: 'double-quoted-scalar', offset: offset + start - 1, indent, source: chunk } as const;
       const { value } = CST.resolveAsScalar(part, true, onError);
-      // The composer returns a rope of single characters, which takes 32 bytes for each. Splitting and joining flattens
-      // it.
+      // The library builds the string one character at a time, which V8 stores as a tree with 32 bytes for each.
+      // Splitting and joining flattens it.
       parts.push(value.split('\n').join('\n'));
       start = end;
       yield;
@@ -117,6 +123,7 @@ export class ChunkedComposer {
     const isCut = mayCut && !isWhole;
     const items: readonly Item[] = token.items;
     const nodes: unknown[] = [];
+    // The index at which the current chunk begins, its weight so far, and the offset at which the previous chunk ended.
     let [from, weight, end] = [0, 0, token.offset];
     for (const [index, item] of items.entries()) {
       const { start, key, value } = item;
@@ -131,6 +138,7 @@ export class ChunkedComposer {
     }
     if (isWhole && weight > 5 * chunkWeight) this.#onWhole(token.offset);
     if (from === 0) return weight;
+    // Replace the composed items with one placeholder, which weighs 1.
     Object.assign(token, { items: [emptyItem(token, end), ...items.slice(from)] });
     this.#cut.set(`${token.offset} ${end}`, nodes);
     return weight + 1;
@@ -150,6 +158,7 @@ export class ChunkedComposer {
       chunk.end = [{ type: isMap ? 'flow-map-end' : 'flow-seq-end', offset, indent, source: isMap ? '}' : ']' }];
     }
     const made = this.#toNodes(Object.assign(chunk, { items: all }));
+    // Drop the nodes of the empty items again.
     const nodes = made.slice(end === undefined ? 0 : 1, chunk.type === 'flow-collection' ? -1 : undefined);
     if (this.#cut.size + this.#longStrings.size > 0) for (const node of nodes) this.#graftIn(node);
     return nodes;

@@ -20,6 +20,7 @@ export function cutDocument(text: string, start: number, end: number): { source:
 
 /** Like `cutDocument`, but without the surrounding comments. */
 export function cutContent(text: string, start: number, end: number): string {
+  // Blank out a `---` on the first line of content, so that the columns stay the same.
   const content = text.slice(start, end).replace(/^--- /, '    ');
   return content.endsWith('\n') ? content : `${content}\n`;
 }
@@ -36,6 +37,7 @@ export function findCommentsEnd(text: string, contentEnd: number): number {
   return end;
 }
 
+/** Returns the comment lines above the content at `start`, including those on and above the document's `---` line. */
 function readAbove(text: string, start: number): string[] {
   const { lines, stop, stopAt } = readComments(text, start);
   if (stop === undefined || !marker.test(stop)) return lines;
@@ -46,6 +48,7 @@ function readAbove(text: string, start: number): string[] {
 /** Returns the comments above a `---`, unless they belong to the previous document. */
 function readHeading(text: string, markerAt: number): string[] {
   const { lines, stop } = readComments(text, markerAt);
+  // They belong to this document only at the start of the file, or after `...`, which ends the previous one.
   return stop === undefined || /^\.{3}(?:\s|$)/.test(stop) ? lines : [];
 }
 
@@ -53,6 +56,7 @@ function readHeading(text: string, markerAt: number): string[] {
 function readComments(text: string, start: number): { lines: string[]; stop?: string; stopAt: number } {
   const lines: string[] = [];
   for (let at = start; at > 0;) {
+    // Move to the start of the previous line.
     at = at === 1 ? 0 : text.lastIndexOf('\n', at - 2) + 1;
     const line = lineAt(text, at);
     if (hasContent(line)) return { lines: lines.toReversed(), stop: line, stopAt: at };

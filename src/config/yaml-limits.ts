@@ -54,6 +54,7 @@ export function* parseWithin(
   const stackMax = limits === undefined ? Infinity : depthMax + 2;
   const isFull = countSteps(stepsPerSlice);
   let [start, tokens, marks] = [0, 0, 0];
+  // True if the current token is the text of an unquoted scalar. Its first character then has no syntactic meaning.
   let isScalarText = false;
   const lists = new FlowLists();
   for (const token of new Lexer().lex(text)) {
@@ -69,7 +70,10 @@ export function* parseWithin(
       if (done.type === 'document') [start, tokens, marks] = [offset, 0, 0];
       yield done;
     }
+    // A long token counts as one more step for each 64 characters.
     if (!isFull(1 + token.length / 64)) continue;
+    // Convert the items of open `[a, b]` lists now. The parser would otherwise do it for all of them at the closing
+    // bracket.
     lists.convertFinishedItems(parser.stack);
     yield;
   }

@@ -14,7 +14,10 @@ import {
 import { countSteps, type Sliced } from '../base/time/slices.js';
 import { byOffset } from './yaml-chunked-composer.js';
 
-/** The results of a single walk over a YAML tree, so that its readers need no walk of their own. */
+/**
+ * The results of a single walk over a parsed YAML document. `YamlDocument` uses them to read values and report errors,
+ * without walking the tree again.
+ */
 export interface YamlSurvey {
   /** All scalars that are not keys. */
   readonly values: readonly Scalar[];
@@ -44,11 +47,13 @@ export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
   const visitLeaf = (node: unknown, isKey: boolean): void => {
     if (isAlias(node)) {
       const target = anchors.get(node.source);
+      // An alias without an anchor, or inside its own anchor, was probably meant as a string that begins with `*`.
       if (target === undefined || ancestors.has(target)) lost.push(startOf(node));
       bindAlias(node, target);
     } else if (isScalar(node)) {
       const { type, source, tag, anchor } = node;
       if (anchor !== undefined) anchors.set(anchor, node);
+      // A tag or anchor without a value was probably meant as a string that begins with `!` or `&`.
       if (type === 'PLAIN' && source === '' && (tag ?? anchor) !== undefined) lost.push(startOf(node));
       if (tag === '!file') files.push(node);
       if (!isKey) values.push(node);

@@ -22,7 +22,10 @@ import { countSteps, type Sliced } from '../base/time/slices.js';
 export const notPlain: unique symbol = Symbol('not plain');
 
 const nodesPerSlice = 5000;
-/** The library's limit on the uses of an anchor, multiplied by the uses of the anchors inside it. */
+/**
+ * Protection against exponential expansion of aliases, as in the library: the limit on an anchor's uses times its
+ * weight.
+ */
 const aliasCountMax = 100;
 const [mergeTag, setTag, orderedTag] = ['merge', 'set', 'omap'].map((name) => `tag:yaml.org,2002:${name}`);
 
@@ -45,7 +48,7 @@ class NotPlain extends Error {}
 interface Anchor {
   readonly value: unknown;
   uses: number;
-  /** The cost of one use of this anchor, or 0 until it is computed. */
+  /** How much one use of this anchor expands, as `#weigh` computes it. 0 until it is computed. */
   weight: number;
 }
 
@@ -92,7 +95,7 @@ class Conversion {
   *#use(alias: Alias): Sliced<Node> {
     const target = alias.resolve(this.#tree);
     if (target === undefined) throw new NotPlain();
-    // A map that has only been merged so far has no value of its own yet.
+    // A map that so far was only the source of a merge (`<<`) has not been converted by itself yet.
     if (!this.#anchors.has(target)) yield* this.convert(target);
     const anchor = this.#anchors.get(target);
     if (anchor === undefined) throw new NotPlain();
@@ -102,6 +105,7 @@ class Conversion {
     throw new ReferenceError('Excessive alias count indicates a resource exhaustion attack');
   }
 
+  /** The largest expansion inside a node: 1 for a scalar, and uses times weight for an alias. */
   *#weigh(node: unknown): Sliced<number> {
     if (this.#isFull()) yield;
     if (isAlias(node)) {
@@ -131,11 +135,16 @@ class Conversion {
     return fields;
   }
 
+  /**
+   * True for the merge key `<<`, which copies the fields of other maps. The library sets `addToJSMap` on keys that it
+   * has recognized as such.
+   */
   #isMerge(key: unknown): boolean {
     if (!isScalar(key)) return false;
     return key.addToJSMap !== undefined || (this.#hasMerges && key.value === '<<' && key.type === 'PLAIN');
   }
 
+  /** Copies the fields of a map, except those that `fields` already has. */
   *#merge(fields: Fields, given: unknown): Sliced<void> {
     const source = isAlias(given) ? yield* this.#use(given) : given;
     if (!isPlainMap(source)) throw new NotPlain();

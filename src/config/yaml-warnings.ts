@@ -28,8 +28,8 @@ const loneNumber = 'this number is a name without a value; write decimals with a
 /** Matches a word or a topic. It excludes addresses, which have a colon, because address fields accept commas. */
 const wordOrTopic = /^(?:[\w-]+|\/[^\s:]*)$/;
 /**
- * Matches the policy fields of a product. Released versions accept them without a value, although the default may be
- * the opposite of what was meant.
+ * Matches the fields `ifInvalid`, `ifUnknown` and `ifUnreachable` of a product (a kind of device). Released versions
+ * accept them without a value, although the default may be the opposite of what was meant.
  */
 const policy = /^if[_-]?(?:invalid|unknown|unreachable)$/i;
 /** Matches an amount whose dot may be a thousands separator: many countries write 1095 days as `1.095d`. */
@@ -47,6 +47,7 @@ function findScalarWarning(text: string, type: Scalar.Type | undefined): string 
   if (groupedAmount.test(text)) {
     return 'the dot here begins decimals; write thousands without it, or a fraction with a smaller unit';
   }
+  // Decomposed Unicode: combining marks, or Hangul written as separate letters (U+1100 to U+11FF).
   if (text !== text.normalize() && /\p{M}|[\u1100-\u11ff]/u.test(text)) {
     return 'an accent here is a separate character, so the text differs from what most devices send; type it again';
   }

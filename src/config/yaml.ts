@@ -69,6 +69,7 @@ const parsedCache = new Map<
   string,
   { readonly documents: readonly YamlDocument[]; readonly merge: boolean | undefined }
 >();
+/** The parsing queue of each node, by its clock. `backlog` counts the characters that are waiting. */
 const queues = new WeakMap<Clock, { readonly queue: SliceQueue; readonly backlog: Backlog }>();
 /** Maximum total length of the untrusted texts that `withYaml` has accepted and not yet finished. */
 const waitingLengthMax = 8_000_000;
@@ -110,6 +111,7 @@ export async function withYaml<Result>(
     backlog: new Backlog('too many documents are waiting to be checked: try again when those are done'),
   };
   queues.set(clock, line);
+  // All callers share one limit, under the empty key.
   const release = options.limits === undefined ? undefined : line.backlog.add('', text.length, waitingLengthMax);
   const work = collect(parseYamlInSlices(text, options));
   const entry = { documents: [] as readonly YamlDocument[], merge: options.merge };
@@ -155,7 +157,8 @@ function* parse(
   const onWhole = (offset: number): void => {
     if (limits !== undefined) refuse(offset, 'some thousand items in a !!set, !!omap or !!pairs');
   };
-  // A queue, because the composer emits a document only when it receives the next one.
+  // One entry for each document that the composer has not emitted yet. It emits a document only when it receives the
+  // next one.
   const open: ChunkedComposer[] = [];
   function* finish(trees: Iterable<Document.Parsed>): Generator<YamlDocument | undefined> {
     for (const tree of trees) {
@@ -206,7 +209,8 @@ export class YamlDocument {
     const { errors, warnings } = this.tree;
     const tag = warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED' && !allowsTags);
     const problem = toOffsetError(errors[0]) ?? toLostValue(this.#survey) ?? toOffsetError(tag);
-    // YAML reads HOCON without comments as one long string, and reports no error.
+    // YAML reads a HOCON file without comments, such as a config of the NanoMQ broker, as one long string, and reports
+    // no error.
     const isHocon = !this.isEmpty && isScalar(this.tree.contents) && nanomqBlock.test(this.text);
     const mistake = problem !== undefined || isHocon ? findCommonYamlMistake(this.text) : undefined;
     if (mistake !== undefined) {
@@ -242,6 +246,8 @@ export class YamlDocument {
     const files = values.filter(({ tag }) => tag === '!file');
     const contents = new Map(files.map((node) => [node, findFile?.(node.source ?? '') ?? node.value]));
     const read = (node: Scalar): unknown => (contents.has(node) ? contents.get(node) : node.value);
+    // The incremental conversion returns `notPlain` for a tree that it cannot handle. The library then converts it in
+    // one step.
     const plain = yield* treeToValue(this.tree, read);
     const value = plain === notPlain ? this.#toValue(files, read) : plain;
     yield;
@@ -325,7 +331,10 @@ function toOffsetError(error: YAMLError | undefined): OffsetError | undefined {
   return { offset: error.pos[0], message };
 }
 
-/** Reports a value that YAML took for an alias, an anchor or a tag. Otherwise a node could start without its key. */
+/**
+ * Reports a string such as `&secret` that YAML took for an alias, an anchor or a tag, and so lost. Otherwise a node
+ * could start without its cluster key.
+ */
 function toLostValue({ lostAt: offset }: YamlSurvey): OffsetError | undefined {
   return offset === undefined ? undefined : { offset, message: `YAML finds no value here; ${quotesHint}` };
 }

@@ -33,6 +33,7 @@ export class MembershipLoop {
   readonly #times: MembershipLoopTimes;
   readonly #user: MembershipLoopUser;
   #cancel: CancelTimer | undefined;
+  /** When the timer is due. Infinity while none is set. */
   #dueAt = Number.POSITIVE_INFINITY;
   /** True while the loop waits for the datagrams that queued up during a stall. No timer is set meanwhile. */
   #draining = false;
@@ -96,9 +97,12 @@ export class MembershipLoop {
     this.arm();
   }
 
+  /** Waits turn by turn until no more datagrams arrive, then reports the stall and ticks. */
   #drain(lateMs: number, receivedBefore: number, turnsLeft: number): void {
     this.#clock.afterTurn(() => {
       if (!this.#running) return;
+      // Always wait a second turn, since the first may end before the socket has been read. After that, continue only
+      // while datagrams keep arriving.
       if (turnsLeft === drainTurnsMax || (this.#receivedCount !== receivedBefore && turnsLeft > 0)) {
         this.#drain(lateMs, this.#receivedCount, turnsLeft - 1);
         return;

@@ -51,6 +51,7 @@ export interface SwimMembershipOptions {
    */
   readonly seedRetryMs?: number;
   /**
+   * Bytes with which the application describes this node to the other members.
    * @defaultValue none
    */
   readonly metadata?: Uint8Array;
@@ -66,6 +67,7 @@ export interface SwimMembershipOptions {
    */
   readonly keys?: readonly Uint8Array[];
   /**
+   * The range of protocol versions that this node supports.
    * @defaultValue the versions of this release
    */
   readonly wireVersions?: WireVersions;

@@ -18,6 +18,7 @@ import { UserListeners } from './user-listeners.js';
  */
 export class PartitionWatch {
   readonly #clock: Clock;
+  /** By name, in the order of failure, so that `#expireLost` can stop at the first recent entry. */
   readonly #lost = new Map<string, { readonly epoch: number; readonly at: MonotonicMs }>();
   /**
    * The epoch (which identifies one run) of each member whose process is known to have ended, so that its failure does
@@ -29,8 +30,8 @@ export class PartitionWatch {
   #partitioned = false;
   #quorum = true;
   /**
-   * False until this node has first reached a majority. Until then the hysteresis does not apply, because starting up
-   * is not a partition.
+   * False until this node has first reached a majority. Until then a partition ends as soon as fewer than half of the
+   * members are lost, because members that have not started yet are no sign of an unstable network.
    */
   #hasHadQuorum = false;
 

@@ -98,6 +98,8 @@ export class SeedLoop {
       const backoff = { backoffMs: joinRetryMs, backoffMaxMs: Math.max(joinRetryMs, joinRetryMaxMs) };
       return retryDelayMs(backoff, Math.max(0, this.#attempts - 1), this.#random);
     }
+    // After the join, each attempt that had to contact a seed adds a tenth to the interval. A node that is alone
+    // retries ten times as often as `seedRetryMs`.
     const intervalMs = seedRetryMs * Math.min(retryFactorMax, 1 + this.#attempts / 10);
     return jitterMs(this.#random, this.#user.isAlone ? Math.min(intervalMs, seedRetryMs / 10) : intervalMs, 0.3);
   }

@@ -93,6 +93,7 @@ export function checkSeeds(source: SeedSource): void {
   if (typeof source === 'function') return;
   for (const entry of splitSeeds(source)) {
     if (/^(?:srv|env|file):./.test(entry)) continue;
+    // Only the syntax is checked, so any default port will do.
     if (findAddress(withoutPrefix(entry), 1) === undefined) throw notASeed(entry);
   }
 }

@@ -51,8 +51,9 @@ export interface StaticMembershipOptions {
   /** Time as a suspect after which a member counts as failed and its state is dropped. @defaultValue 4500 */
   readonly failAfterMs?: number;
   /**
-   * Replaces `failAfterMs` for a suspect whose port refuses connections. A relay must be found in this time. @defaultValue
-   * 1000
+   * Replaces `failAfterMs` for a suspect whose port refuses connections. If it is only reachable through another node
+   * (a relay), that link must be established in this time.
+   * @defaultValue 1000
    */
   readonly refusedFailAfterMs?: number;
 }
@@ -66,7 +67,10 @@ const defaultFailAfterMs = 4500;
  * Default of `refusedFailAfterMs`. It is short, because a suspect on whose port nothing listens has probably exited.
  */
 const defaultRefusedFailAfterMs = 1000;
-/** Step in which a suspicion is counted down, so that a stall of this process counts as a single step. */
+/**
+ * A suspicion is counted down in steps of this length. A stall of this process delays only one timer, so it uses up one
+ * step instead of the whole suspicion.
+ */
 const stepMs = 250;
 
 /** Epoch of a member that no link has reached yet. Links dial such a member by name and address. */
@@ -170,6 +174,7 @@ export class StaticMembership implements Membership {
     const { name, epoch } = evidence.node;
     const member = this.#members.get(name);
     if (this.#stopped || member === undefined || member === this.#self) return;
+    // `heard`: a link received traffic from the member.
     if (evidence.kind === 'heard') this.#markAlive(member, epoch);
     // The end of a link to an earlier epoch says nothing about the current one.
     else if (epoch === member.epoch && epoch !== unknownEpoch) this.#suspect(member, evidence.kind);
@@ -235,6 +240,8 @@ export class StaticMembership implements Membership {
     this.#lastEpochs.note(member.name, epoch);
     this.#failTimers.get(member.name)?.cancel();
     this.#failTimers.delete(member.name);
+    // A higher epoch means that the member is reached for the first time, or has restarted. After a restart, its
+    // previous run is reported as failed.
     if (epoch > member.epoch) {
       if (member.epoch !== unknownEpoch) this.#change('failed', { ...member, status: 'failed' });
       this.#change('joined', { ...member, epoch, status: 'alive' });

@@ -63,6 +63,7 @@ export class SwimMembership implements Membership {
   readonly #streams: SwimStreams;
   readonly #notifier: MemberNotifier;
   readonly #partition: PartitionWatch;
+  /** The result of the first `start`, which later calls share. */
   #started: Promise<void> | undefined;
   #isStopped = false;
   /** Length of the last stall of the event loop. 0 once timers run on time again. */
@@ -115,6 +116,7 @@ export class SwimMembership implements Membership {
     return this.#datagramSeal?.ring;
   }
 
+  /** All members that are alive or suspect, including this node. */
   members(): readonly Member[] {
     return this.#swim.view.members();
   }
@@ -137,11 +139,12 @@ export class SwimMembership implements Membership {
     return this.#phases.listenError(listener);
   }
 
+  /** Adds the digest of a replicated table to all acks, so that other nodes notice a missed update. */
   attachDigest(name: string, source: DigestSource): Unlisten {
     return this.#swim.attachDigest(name, source);
   }
 
-  /** Lets probes use streams where datagrams do not get through. */
+  /** Lets probes use the links where datagrams do not get through. */
   attachStreams(links: Links): void {
     this.#streams.attach(links);
   }
@@ -152,6 +155,9 @@ export class SwimMembership implements Membership {
     this.#loop.arm();
   }
 
+  /**
+   * Drops the datagrams of each of these members while `isIgnored` returns true for it. Replaces any earlier filter.
+   */
   ignore(members: readonly Member[], isIgnored: (member: Member) => boolean): Unlisten {
     const byName = new Map(members.map((member) => [member.name, member]));
     this.#swim.ignore(({ name, epoch }) => {
@@ -169,10 +175,12 @@ export class SwimMembership implements Membership {
     this.#partition.markEnded(node);
   }
 
+  /** The highest epoch (the number of a node's run) of a name that is no longer a member, or 0. */
   findLastEpoch(name: string): number {
     return this.#swim.view.findLastEpoch(name);
   }
 
+  /** Handles the epoch that a peer remembers for this node's name. If it is higher, this node takes one above it. */
   learnOwnEpoch(epoch: number): void {
     this.#swim.learnOwnEpoch(this.#deps.clock.now(), epoch, this.#out);
     this.#notifier.flushLater();
@@ -218,6 +226,7 @@ export class SwimMembership implements Membership {
     if (hasNoSeeds(seeds, address)) {
       this.#swim.comeUp(clock.now(), this.#out);
     } else {
+      // With no addresses, this only moves the machine to the phase `joining`. The seed loop supplies the addresses.
       this.#swim.contact([], this.#out);
       this.#seeds.start();
       let error = await this.#join.wait(joinTimeoutMs);
@@ -235,6 +244,7 @@ export class SwimMembership implements Membership {
 
   #beginAlone(): void {
     const { hasGuessedSeeds, joinTimeoutMs, seeds } = this.#options;
+    // `hasGuessedSeeds`: the seeds are only default addresses, so it is normal that none responds.
     const { lookUpError } = this.#join;
     const error = lookUpError === undefined ? undefined : errorText(lookUpError);
     const fields = { waitedMs: joinTimeoutMs, seeds: typeof seeds === 'function' ? undefined : seeds, fault: error };
@@ -311,6 +321,7 @@ export class SwimMembership implements Membership {
       changed: (event) => this.#notifier.add(event),
       phased: (phase, error) => {
         this.#phases.change(phase, error);
+        // `deposed`: a later node has taken this node's name.
         if (phase === 'refused' || phase === 'left' || phase === 'deposed') {
           this.#join.end(this.#phases.fault ?? new ClusterError('stopped', 'stopped while joining'));
         }
@@ -334,6 +345,7 @@ export class SwimMembership implements Membership {
       stalled: (stallMs) => {
         this.#lagMs = stallMs;
         this.#logger.debug('the event loop stood still', { stallMs });
+        // The machine postpones its deadlines, so that no other member is blamed for the stall.
         swim.slip(clock.now(), stallMs);
       },
       onTime: () => {

@@ -14,6 +14,7 @@ const swimMetrics = {
 
 /** Copies the counts of the state machine to metrics. */
 export class SwimMetrics {
+  /** `last` is the count at the previous update, so that only the increase is added to the counter. */
   readonly #counters: readonly { readonly kind: SwimCount; readonly counter: Counter; last: number }[];
   #nextAt = 0;
   readonly #members: Gauge;

@@ -50,6 +50,7 @@ export function createDatagramSeal(
     throw new ClusterError('invalid-options', 'keys need a cipher and secrets');
   }
   const { label, membersMax: sessionsMax } = options.swim;
+  // The receiver keeps one encryption session per sender, and a sender starts a new session after `sealsMax` datagrams.
   return new DatagramSeal(
     { cipher, secrets, ring: new KeyRing(options.keys) },
     { label, sessionsMax, sealsMax: 2 ** 32 },

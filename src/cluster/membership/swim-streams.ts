@@ -5,8 +5,8 @@ import { type IncomingStream, type Links, streamErrorCodes, type StreamSink } fr
 
 /**
  * Carries gossip datagrams over links (TCP connections between nodes) where UDP does not get through, so that a member
- * is not suspected for that alone. A probe and its response travel as one RSocket request-response. It does nothing
- * until links are attached.
+ * is not suspected for that alone. A probe and its response travel on one stream of the link, as an RSocket
+ * request-response. It does nothing until links are attached.
  */
 export class SwimStreams {
   readonly #receive: (from: string, bytes: Uint8Array) => void;
@@ -54,6 +54,7 @@ export class SwimStreams {
   }
 
   #accept({ stream, payload, interaction }: IncomingStream): StreamSink {
+    // `'response'` is RSocket's request-response. Streams of other kinds are rejected.
     const response = interaction === 'response' ? this.#handleRequest(payload.data()) : undefined;
     if (response === undefined) stream.fail(streamErrorCodes.rejected, emptyBytes);
     else stream.nextAndComplete(emptyBytes, response);

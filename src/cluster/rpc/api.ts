@@ -30,6 +30,7 @@ export interface ServiceDescription {
 export interface ServiceInstance {
   readonly service: ServiceDescription;
   readonly node: string;
+  /** Identifies the run of the node. It is higher after each restart. */
   readonly epoch: number;
   readonly id: string;
   readonly tags: Readonly<Record<string, string>>;
@@ -71,8 +72,8 @@ export interface InvokeOptions {
   readonly idempotencyKey?: string;
   /** Cancels the call. */
   readonly cancel?: CancelToken;
-  /** @internal */
+  /** @internal Returns true for the errors that the caller retries itself, so that the call does not retry them too. */
   readonly [retriedByCaller]?: ((error: ClusterError) => boolean) | undefined;
-  /** @internal Accounts the buffered items of a stream to the login that reads them. */
+  /** @internal Charges the memory of a stream's buffered items to the authenticated client that reads them. */
   readonly holdItems?: (() => HeldItems | undefined) | undefined;
 }

@@ -30,8 +30,9 @@ export class ByteBlock {
   }
 
   /**
-   * Copies `source` from `start` to `end`, and further up to `readAheadEnd` as far as the block has space. Returns the offset
-   * of the copy in the block.
+   * Copies `source` from `start` to `end`, and returns the offset of the copy in the block. As far as the block has
+   * space, it also copies the following bytes up to `readAheadEnd`, so that the caller needs no further copy for the
+   * values in them.
    */
   add(source: Uint8Array, start: number, end: number, readAheadEnd: number): number {
     const at = this.reserve(end - start);

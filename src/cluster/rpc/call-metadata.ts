@@ -131,7 +131,8 @@ function readRoute(reader: ByteReader): Route {
 function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
   const count = reader.varint();
   const countMax = headersMax + traceHeadersMax;
-  // The limits count names and values, without their lengths of one or two bytes each.
+  // The headers are too long if fewer bytes than this remain in the reader. The size limits count only names and
+  // values, so up to four bytes per header are allowed for their length prefixes.
   const end = reader.remaining - headersBytesMax - traceBytesMax - 4 * countMax;
   const headers: Record<string, string> = {};
   if (count > countMax) reader.fail();

@@ -60,12 +60,13 @@ export class CallScope {
   readonly #tracing: boolean;
   readonly #inheriting: boolean;
   readonly #isLazy: boolean;
+  /** A clock that caches the time briefly. `reading` numbers the cached values, and is 0 while none is cached. */
   readonly #turn: Pick<TurnClock, 'reading'>;
   /** True once something may read the current call. Until then `run` does not use the storage. */
   #isWatched: boolean;
   /** True while this scope is counted in `storageUsers`. */
   #usesStorage = false;
-  /** Sequence number of the cached clock value (`TurnClock.reading`) at which no trace SDK was found, or 0. */
+  /** The value of `#turn.reading` when the last check found no trace SDK, or 0. */
   #untracedReading = 0;
   #api: TraceApi | undefined;
   /** The call whose handler is running now, synchronously. */
@@ -106,9 +107,10 @@ export class CallScope {
   }
 
   /**
-   * Returns the depth and deadline that a new call to `service` inherits. Timers and sockets retain their async context
-   * indefinitely, so the deadline applies only while the outer handler runs. The depth applies afterwards too, to stop
-   * loops in the program's calls. Built-in services may call each other indefinitely, so they then begin a new chain.
+   * Returns the depth and deadline that a new call to `service` inherits from the current call. Timers and sockets that
+   * a handler creates keep its async context after it has ended, so the deadline is inherited only while the handler
+   * runs. The depth is inherited afterwards too, to stop loops in the program's calls. Built-in services may call each
+   * other indefinitely, so after the handler has ended, a call from or to one of them inherits nothing.
    */
   outerOf(service: string): Pick<CallContext, 'depth' | 'remainingMs'> | undefined {
     const call = this.current();
@@ -219,6 +221,7 @@ export class CallScope {
     return hasSdk;
   }
 
+  /** Runs a handler with `call` as the current call, unless inheritance is off or the service runs background work. */
   #enter(call: CallContext, work: Handler, input: unknown): unknown {
     if (!this.#inheriting || (this.#isWatched && isBackgroundService(call.service))) return work(input, call);
     const outer = this.#running;
@@ -237,6 +240,7 @@ export class CallScope {
     this.#usesStorage = true;
   }
 
+  /** True for a built-in handler in lazy mode, as long as nothing else on this node has used the storage. */
   #avoidsStorage({ service }: CallContext): boolean {
     return !this.#usesStorage && this.#isLazy && isSystemService(service);
   }

@@ -1,6 +1,11 @@
 /**
- * Composite metadata, which RSocket clients other than nodes send (Composite Metadata Extension v0, Routing Metadata Extension v0, Per Stream Data MIME
- * Types Extension v0): entries of `u8 1 + 7-bit well-known id | u8 length - 1, ASCII text`, `u24 length`, content.
+ * Reads and writes RSocket's composite metadata, in which clients other than nodes send the route, the media type, the
+ * headers and the credentials of a request. It follows the extensions Composite Metadata, Routing Metadata and Per
+ * Stream Data MIME Types, each in version 0.
+ *
+ * The metadata is a list of entries: a type, a `u24` length, and the content. If the first byte of the type has its
+ * high bit set, its other seven bits are a well-known id. Otherwise it is the length minus one of an ASCII name that
+ * follows.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { headersBytesMax } from '../../base/limits.js';
@@ -114,7 +119,10 @@ function isHeader(type: string): boolean {
   return type.length <= nameBytesMax && /^[!-.0-~]+$/.test(type);
 }
 
-/** Parses the first tag of the routing metadata: `service/method`, `service/instance/method` or `service.method`. */
+/**
+ * Parses the first tag of the routing metadata: `service/method`, `service/instance/method` or `service.method`. An
+ * empty `instanceId` means any instance.
+ */
 function readRoute(content: Uint8Array): Route | undefined {
   const reader = new ByteReader(content);
   const tag = latin1(reader.bytes(reader.u8()));

@@ -37,8 +37,9 @@ export interface MethodOptions<In, Out> {
 }
 
 /**
- * The first alternative of each schema lets the compiler infer the schema's input type. The second is for a program
- * that specifies `In` and `Out` itself.
+ * Method options whose schemas also determine types. A schema may transform values: the caller passes `Sent` and the
+ * handler gets `In`; the handler returns `Returned` and the caller gets `Out`. The first alternative of each schema
+ * lets the compiler infer `Sent` or `Returned`. The second is for a program that specifies `In` and `Out` itself.
  */
 interface InferredOptions<In, Out, Sent, Returned> extends MethodOptions<In, Out> {
   readonly input?: StandardSchemaV1<Sent, In> | StandardSchemaV1<unknown, In>;
@@ -59,13 +60,13 @@ export interface InferredMethod<Kind extends MethodKind, In, Out, Sent, Returned
   In,
   Out
 > {
-  /** For the compiler only; there is no such field at run time. */
+  /** The types before the schemas transform them. For the compiler only; there is no such field at run time. */
   readonly given?: { readonly input: Sent; readonly output: Returned };
 }
 
 /**
- * The input type for the caller of a method. `Extract` admits the fields that a schema adds, which the compiler would
- * reject in a literal.
+ * The input type for the caller of a method: `Sent` if a schema defines it, otherwise `In`. `Extract<In, Sent>` also
+ * allows the fields that the schema adds, which the compiler would reject as excess properties of an object literal.
  */
 export type MethodInput<Method> =
   Method extends MethodDefinition<MethodKind, infer In, unknown>
@@ -75,8 +76,9 @@ export type MethodInput<Method> =
     : never;
 
 /**
- * Lets a generic function pass the `In` of a method that it does not know. The compiler assigns nothing to an unresolved conditional type,
- * but resolves an index by its constraint. For a known method this adds nothing to `MethodInput`.
+ * Lets a function that is generic over the method pass a value of type `In`. While `Method` is unknown, the compiler
+ * accepts no value for a conditional type, but it does for this indexed access, which it treats as `In`. For a known
+ * method this adds nothing to `MethodInput`.
  */
 type GenericInput<Method, In> = { input: In }['given' extends keyof Method ? never : 'input'];
 
@@ -150,6 +152,8 @@ function checkMethodOptions(options: AnyMethod['options']): void {
   if (idempotent !== undefined) checkFlag('idempotent', idempotent);
   if (raw !== undefined) checkFlag('raw', raw);
   checkSchemas(options);
+  // An entry without `create` does not come from `defineError`. It yields `undefined`, as does a value that is not a
+  // list.
   const codes = Array.isArray(errors) ? errors.map((one) => readField(one, 'create') && one.code) : [undefined];
   if (codes.includes(undefined) || new Set(codes).size < codes.length) {
     throw optionError('errors', 'give a list of what defineError returns, with different codes', errors);

@@ -75,8 +75,8 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   }
 
   /**
-   * Fails the stream. Queued items can still be read; then the reader gets the error once, from `reject` if that is
-   * given.
+   * Fails the stream. Queued items can still be read; then the reader gets the error once. `reject`, if given, creates
+   * the rejected promise, so that the sender can add the reader's stack to the error.
    */
   fail(error: unknown, reject?: () => Promise<never>): void {
     if (this.#ended) return;

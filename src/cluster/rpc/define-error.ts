@@ -84,6 +84,7 @@ function checkDetails(code: string, details: object): void {
 function rejectNonJson(this: object, key: string, value: unknown): unknown {
   // `value` differs from the original property if that has a `toJSON` method, as a date does.
   const given: unknown = Reflect.get(this, key);
+  // The slice takes `Array` from `[object Array]`. Numbers are checked separately, because JSON has no NaN or Infinity.
   const isJson = Number.isFinite(value) || jsonTags.has(Object.prototype.toString.call(value).slice(8, -1));
   if (isJson && value === given) return value;
   throw new ClusterError('invalid-value', `${key} is not valid JSON`);

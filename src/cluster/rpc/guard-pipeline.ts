@@ -21,7 +21,7 @@ interface Operator {
   call(subscriber: Subscriber<unknown>, source: Observable<unknown>): TeardownLogic;
 }
 
-/** The source behind each guarded Observable. */
+/** The source behind each Observable that `guardPipeline` has returned. */
 const sources = new WeakMap<Observable<unknown>, Observable<unknown>>();
 
 /**
@@ -33,7 +33,8 @@ const sources = new WeakMap<Observable<unknown>, Observable<unknown>>();
  * The result is guarded: it overrides `pipe` and `lift`, so that an `OperatorWatch` wraps each operator. A value keeps
  * its context where it is certain which input caused it, and otherwise gets the empty context.
  *
- * `isOperand` means that the result is passed to an operator, so even a plain observer may lead to a queue.
+ * `isOperand` is true if the result is passed to an operator function. Such a function may subscribe with a plain
+ * observer and queue the values itself, so direct subscribers then get the empty context.
  */
 export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContexts, isOperand = false): Observable<T> {
   const contextless = new Observable<T>((subscriber) => source.subscribe(emitIn(subscriber, contexts.leave)));
@@ -55,6 +56,7 @@ export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContex
     },
     pipe(...operators: readonly OperatorFunction<unknown, unknown>[]): Observable<unknown> {
       if (operators.length === 0) return guarded;
+      // Apply the operators with `isOperand` set, then restore the caller's setting on the final Observable.
       let result: Observable<unknown> = guardPipeline(source, contexts, true);
       for (const operator of operators) result = operator(result);
       const last = sources.get(result);
@@ -181,6 +183,10 @@ class OperatorWatch {
     }
   }
 
+  /**
+   * Lets the operator handle one value. If that leads to no output and no inner subscription, the operator may have
+   * stored the value.
+   */
   #handle(enter: EnterContext, work: () => void): void {
     const outer = this.#cause;
     const cause: Cause = { enter, isAnswered: false };
@@ -194,14 +200,16 @@ class OperatorWatch {
   }
 
   /**
-   * Intercepts an inner subscription. Its end and its unsubscription get a context too, because the end starts the next
-   * queued value, and a value of another request may cancel it.
+   * Intercepts a subscription to an inner Observable. Its completion, error and unsubscription also run in a chosen
+   * context: the completion may start the next queued value, and a value of another request may trigger the
+   * unsubscription.
    */
   #watchInner(inner: Subscriber<unknown>): void {
     this.#roles.set(inner, 'inner');
     const owner = this.#cause;
     if (owner !== undefined) owner.isAnswered = true;
-    // Skip subscriptions made during `start`: they may lead to the source, whose values have their own contexts.
+    // The second condition is true once `start` has returned. Subscriptions made during `start` are not guarded: they
+    // may lead to the source, whose values have their own contexts.
     if (owner !== undefined || this.#enterUncaused === this.#leave) guardUpstream(inner, this.#stage.contexts);
     const findEntry = (): EnterContext => {
       if (owner === undefined) return this.#enterUncaused;
@@ -210,6 +218,7 @@ class OperatorWatch {
     const next = inner.next.bind(inner);
     inner.next = (value) => {
       if (this.#roles.get(inner) === 'source' || inner.closed) return next(value);
+      // A value from a second source, as in `withLatestFrom`, may be combined with later inputs.
       if (owner === undefined) this.#mayHold = true;
       this.#handle(findEntry(), () => next(value));
     };
@@ -224,6 +233,7 @@ class OperatorWatch {
     if (cause !== undefined) cause.isAnswered = true;
     const own = this.#mayHold ? undefined : cause?.enter;
     const enter = arriving !== undefined && Object.is(arriving.value, value) ? arriving.enter : own;
+    // An operator that emits an Observable without a known cause, such as `windowTime`, will push later inputs into it.
     if (enter === undefined && isObservable(value)) this.#feedsSubjects = true;
     const pass = (): void => this.#destination.next(value);
     if (enter === undefined) this.#leave(pass);
@@ -234,15 +244,18 @@ class OperatorWatch {
 const guardedSubscribers = new WeakSet<object>();
 
 /**
- * Guards the operator chain of an inner Observable, in which each subscriber adds itself to the next one downstream. A
- * source that several events share, such as a pending `shareReplay`, notifies all its subscribers in the context of one
- * request. Subscribers of other requests then run in the empty context.
+ * Guards the operators of an inner Observable. A source that several events share, such as a pending `shareReplay`,
+ * notifies all its subscribers in the context of one request. Guarded subscribers that belong to other requests then
+ * run in the empty context instead.
+ *
+ * `last` is the most downstream subscriber. In RxJS each subscriber registers with the next one downstream through
+ * `add`, so intercepting `add` finds the whole chain.
  */
 export function guardUpstream(last: Subscriber<unknown>, contexts: PipelineContexts): void {
   guardedSubscribers.add(last);
-  // An emitter is a subscriber of `emitIn`, which chooses its contexts itself. A subscriber adds itself in its
-  // constructor, before `emitIn` can mark it as one, so `add` checks again. Subscribers upstream of such an emitter are
-  // not guarded.
+  // An emitter is a subscriber created by `emitIn`, which chooses its contexts itself. A subscriber registers in its
+  // constructor, before `emitIn` can mark it as an emitter, so it may arrive here unmarked. `add` therefore checks
+  // again, and does not guard the subscribers upstream of one that has been marked since.
   const wasEmitter = isEmitter(last);
   const add = last.add.bind(last);
   last.add = (teardown) => {

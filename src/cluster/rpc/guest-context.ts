@@ -86,6 +86,7 @@ class HostTable implements SharedTable {
     return this.#listeners.add(listener);
   }
 
+  /** Would wait until the peers have this program's rows. A guest has none, so the listener is never called. */
   whenHeld(): Unlisten {
     return ignore;
   }

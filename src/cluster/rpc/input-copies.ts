@@ -8,8 +8,8 @@ const viewBytes = 100;
 
 /**
  * A pool of buffers for copies of outgoing RPC payloads, which are needed when the original buffer may be reused before
- * they are sent. Allocating for each call costs much more than the copying. Copies longer than `lentBytesMax` are not
- * pooled.
+ * they are sent. Allocating for each call costs much more than the copying. Copies up to `sharedBytesMax` are cut from
+ * a shared block, and those longer than `lentBytesMax` are not pooled.
  */
 export class InputCopies {
   readonly #block = new ByteBlock();

@@ -23,7 +23,8 @@ export class InstanceDirectory {
 
   /** `malformed` is called for each entry of another node that cannot be read. */
   constructor(self: NodeId, table: SharedTable, malformed: () => void) {
-    // Copied, because the epoch of `self` may change, and the keys of this node's instances must not.
+    // Copied, because the epoch of `self` (the number that identifies this run of the node) may change, and the keys of
+    // this node's instances must not.
     this.#self = { name: self.name, epoch: self.epoch };
     this.#table = table;
     this.#onMalformed = malformed;
@@ -82,6 +83,7 @@ export class InstanceDirectory {
         this.#removeInstance(service, instanceKeyOf(change.node, id));
         return;
       }
+      // All rows of a node were removed, because it is no longer a member.
       case 'gone':
         for (const [service, instances] of this.#services) {
           for (const [key, instance] of instances) {

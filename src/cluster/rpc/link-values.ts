@@ -13,11 +13,11 @@ import { InputCopies } from './input-copies.js';
 /**
  * Provides the codec for the inputs and results of calls on each link (the connection to one peer).
  *
- * A `LaneCodec`, called `lane` here, shortens values: what repeats, such as field names, is sent once as a
- * *definition*, and later values refer to it by number. Calls cannot carry definitions themselves, because a call may
- * be overtaken, cancelled before it is sent, or retried on another link. So each side sends its definitions in separate
- * requests, and uses only those that the peer has confirmed on this link. Until then, and for peers that reject
- * definitions, values are self-contained. A new link starts without definitions.
+ * A `LaneCodec` is a codec that shortens values: what repeats, such as field names, is sent once as a *definition*, and
+ * later values refer to it by number. Calls cannot carry definitions themselves, because a call may be overtaken,
+ * cancelled before it is sent, or retried on another link. So each side sends its definitions in separate requests, and
+ * uses only those that the peer has confirmed on this link. Until then, and for peers that reject definitions, values
+ * are self-contained. A new link starts without definitions.
  */
 export class LinkValues {
   readonly #codec: Codec;
@@ -28,6 +28,7 @@ export class LinkValues {
   readonly #basic: LaneEncoder | undefined;
   readonly #readHeapLimit: (() => number) | undefined;
   readonly #byLink = new WeakMap<Link, LinkCodec>();
+  /** The last link that `codecFor` was called with. Its codec is cached in `#last`. */
   #lastLink: Link | undefined;
   #last: Codec | undefined;
 
@@ -62,6 +63,8 @@ export class LinkValues {
     if (known !== undefined) return known;
     const readsAll = lane.capabilities.every((capability) => link.peer.capabilities.has(capability));
     const encoder = (readsAll ? this.#full : this.#basic) ?? lane.createEncoder(new Set());
+    // A peer that logged in with an account is not fully trusted, so a value that it sends may take only a fraction of
+    // the heap when decoded.
     const heapBytesMax =
       link.peer.account === undefined ? undefined : shareOfHeap('decodedValue', this.#readHeapLimit?.() ?? 0);
     const codec = new LinkCodec(link, lane, encoder, heapBytesMax);
@@ -103,6 +106,8 @@ export class LinkCodec implements Codec, StreamSink {
   encode(value: unknown): Uint8Array {
     const isLent = this.#lentLeft > 0;
     const bytes = this.#encode(value, isLent);
+    // A result in the reusable buffer must be copied, since the next value overwrites it. Medium-sized results are
+    // always copied, because `release` returns them to the pool.
     return isMedium(bytes) || (isLent && bytes.length <= sharedBytesMax) ? copies.copy(bytes) : bytes;
   }
 
@@ -124,6 +129,8 @@ export class LinkCodec implements Codec, StreamSink {
     const bytes = isLent && encoder.encodeLent !== undefined ? encoder.encodeLent(value) : encoder.encode(value);
     if (isMedium(bytes)) this.#lentLeft = lentValues;
     else if (isLent) this.#lentLeft -= 1;
+    // `needed` is the number of definitions that the peer must have to read this value. If it has fewer, send them, and
+    // encode this value without definitions.
     if (encoder.needed <= this.#confirmed) return bytes;
     if (this.#offered === 0) this.#offer();
     return this.#lane.encode(value);
@@ -218,11 +225,15 @@ export class LinkCodec implements Codec, StreamSink {
       },
       this,
     );
+    // A string is the reason why the link refused the request.
     if (typeof opened === 'string') this.#offered = 0;
   }
 }
 
-/** True for bytes that are too long to share a block, but short enough that a link copies them when sending. */
+/**
+ * True for bytes that are too long to share a block of memory with other values (`sharedBytesMax`), but short enough
+ * that a link copies them when sending (`lentBytesMax`), so that their buffer can be reused.
+ */
 function isMedium({ length }: Uint8Array): boolean {
   return length > sharedBytesMax && length <= lentBytesMax;
 }

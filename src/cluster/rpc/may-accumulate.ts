@@ -30,7 +30,8 @@ export function mayAccumulate(subscriber: object): boolean {
   const sites = readSites();
   const files = sites.flatMap((site) => operatorFile.exec(site)?.[1] ?? []);
   if (files.length > 0) return files.some((file) => accumulatingFiles.has(file));
-  // A bundle has no file names. Positions can be compared even after minifying, but only within our own copy of RxJS.
+  // In a bundle, the stack does not show the files of RxJS. Code positions can still be compared, even after minifying,
+  // but only within our own copy of RxJS. If that is impossible too, assume that the operator accumulates.
   if (sites.length === 0 || !(subscriber instanceof Subscriber)) return true;
   const known = (accumulatingSites ??= findAccumulatingSites());
   return sites.some((site) => known.has(site));
@@ -45,6 +46,7 @@ function findAccumulatingSites(): ReadonlySet<string> {
   return new Set(all.filter((site) => !plain.has(site)));
 }
 
+/** Subscribes to an operator, and returns the call stack at the moment when it creates its first subscriber. */
 function probe(operator: OperatorFunction<never, unknown>): readonly string[] {
   let sites: readonly string[] | undefined;
   const output = new SafeSubscriber<unknown>();

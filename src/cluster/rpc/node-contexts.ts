@@ -70,6 +70,7 @@ export class NodeContexts implements Contexts {
     return this.#scope.runIn(this.#derive(this.#scope.context, options), work);
   }
 
+  /** Wraps the callback of an RxJS operator, so that it runs in the context of the event that it gets. */
   keep<Event, Result>(work: (event: Event) => Result): (event: Event) => KeepResult<Result>;
   keep(work: (event: unknown) => unknown): (event: unknown) => unknown {
     checkFunction('the work', work);
@@ -155,7 +156,8 @@ export class NodeContexts implements Contexts {
     const middleware = this.#middleware[index];
     if (middleware === undefined) return this.#scope.runIn(context, work);
     const next = (options?: ContextOptions): unknown => {
-      // The middleware may call `next` inside `run`, or from a callback that has another context.
+      // The middleware may call `next` inside `node.context.run`; that context has the same root and is kept. If it
+      // calls `next` from a callback with an unrelated context, the handler's own context is used.
       const own = this.#scope.context;
       const outer = own?.root === context.root ? own : context;
       return this.#enter(index + 1, run, options === undefined ? outer : this.#derive(outer, options), work);
@@ -163,6 +165,7 @@ export class NodeContexts implements Contexts {
     return this.#scope.runIn(context, () => middleware(toHandlerContext(run, context), next));
   }
 
+  /** Creates a context inside `outer`. It inherits `meta`, and unless it is detached, the deadline and cancellation. */
   #derive(outer: OpenContext | undefined, options: ContextOptions): OpenContext {
     checkOptionNames(options, optionNames, 'a context');
     const { meta = emptyStringMap, signal, timeoutMs, detached = false } = options;
@@ -210,7 +213,10 @@ function toHandlerContext({ kind, name, method, key, input, headers }: HandlerRu
   };
 }
 
-/** True if the headers leave room for those that rules and edges add. */
+/**
+ * True if the headers leave room for 8 more with 1 KiB, which rules and connections to other clusters may add on the
+ * way.
+ */
 function isSmall(headers: StringMap): boolean {
   const entries = Object.entries(headers);
   return entries.length <= headersMax - 8 && utf8Length(entries.join('')) <= headersBytesMax - 1024;

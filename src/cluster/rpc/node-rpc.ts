@@ -140,6 +140,7 @@ export class NodeRpc implements RpcManager, Startable {
   >();
   readonly #server: RpcServer;
   readonly #serving: ServingContext;
+  /** The state that all outgoing calls share. `#serving` is its counterpart for incoming calls. */
   readonly #calling: CallingContext;
   readonly #registrations = new Map<Registration, ServiceContract>();
   readonly #clients: RpcClients;
@@ -271,6 +272,8 @@ export class NodeRpc implements RpcManager, Startable {
   ): ServiceClient<Methods> {
     checkContract(contract);
     checkClientOptions(options);
+    // Start tracking the current call, so that calls from a handler inherit its deadline. Background services inherit
+    // nothing, so they need not pay for that.
     if (!isBackgroundService(contract.description.name)) this.#scope.watch();
     return this.#clients.client(contract, options);
   }
@@ -429,6 +432,7 @@ export class NodeRpc implements RpcManager, Startable {
     this.#server.remove(registration);
   }
 
+  /** Fails all calls that this node is serving. */
   #endServed(why: string): void {
     for (const call of this.#serving.active.all()) call.refuse(new ClusterError('link-lost', why));
   }
@@ -439,6 +443,10 @@ export class NodeRpc implements RpcManager, Startable {
   }
 }
 
+/**
+ * Adds the interceptors of context propagation: `serve` runs a handler in its request context, and `showMeta` lets the
+ * program's client interceptors see the context's header.
+ */
 function withContexts(options: ResolvedRpcOptions, { serve, showMeta }: NodeContexts): ResolvedRpcOptions {
   const { serverInterceptors, clientInterceptors } = options;
   return {

@@ -12,6 +12,7 @@ import { captureEntry, emitIn, type EnterContext } from './emit-in.js';
 import { guardPipeline, guardUpstream, type PipelineContexts } from './guard-pipeline.js';
 import { OpenContext } from './open-context.js';
 
+/** The request context of one emitted event, and the function that enters it. */
 interface Observed {
   readonly meta: StringMap;
   readonly enter: EnterContext;
@@ -37,7 +38,10 @@ export class ObservedContexts {
    * `meta`.
    */
   readonly #lost = new WeakSet<OpenContext>();
-  /** The roots of the contexts in which pipelines run. */
+  /**
+   * The root (outermost) contexts in which pipelines run. They show whether a pipeline is subscribed inside another
+   * one.
+   */
   readonly #roots = new WeakSet<OpenContext>();
   #hasWarned = false;
 
@@ -79,8 +83,8 @@ export class ObservedContexts {
     }
     const result = observed.enter(work);
     if (!isObservable(result) && !isAsyncIterable(result)) return result;
-    // The result starts its work when it is subscribed, so subscribe in the event's context. Emit in the empty one,
-    // because its end starts the next queued event.
+    // The result starts its work when it is subscribed, so subscribe in the event's context. Its notifications run in
+    // the empty context, because its completion may start the work for the next queued event.
     return new Observable((subscriber) => {
       const last = emitIn(subscriber, observed.contexts.leave);
       guardUpstream(last, observed.contexts);

@@ -6,8 +6,8 @@ export interface WorkLimit {
   readonly signal: AbortSignal | undefined;
   remainingMs(): number;
   /**
-   * True once the handler has ended. The limit no longer applies then, because timers and sockets retain their context
-   * indefinitely.
+   * True once the handler has ended. The limit no longer applies then. Otherwise timers and sockets that the handler
+   * created, which keep its context, would be bound by its deadline forever.
    */
   readonly isHandled?: boolean;
 }

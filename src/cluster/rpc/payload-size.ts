@@ -11,7 +11,7 @@ export function findSizeError(link: Link, metadata: Uint8Array, data: Uint8Array
 
 /** Throws `too-large` for an item or a response that is too large for its link. */
 export function checkItemSize({ link }: Stream, what: string, data: Uint8Array): void {
-  // There is a stream, so a handler was entered.
+  // The stream is already open, so a handler was entered: the error has `ran: true`.
   if (data.length > link.payloadMaxBytes) throw tooLarge(link, what, data, true);
 }
 

@@ -48,7 +48,10 @@ export interface Pump {
   credited(): void;
   /** Closes the source, because the reader has stopped. Nothing is sent afterwards. */
   stop(): void;
-  /** Set by `stop`, and settles when the source has closed. A generator first runs on to its next item. */
+  /**
+   * Set by `stop`. If it is a promise, it settles when the source has closed. A running generator closes only at its
+   * next `yield`.
+   */
   readonly closing?: unknown;
 }
 
@@ -67,6 +70,7 @@ export function startPump(source: unknown, target: PumpTarget): Pump {
 function createPump(source: unknown, target: PumpTarget): Pump {
   if (isKind<CreditSource<unknown>>(source, 'credit')) return new CreditPump(source, target);
   if (isKind<LossySource<unknown>>(source, 'lossy')) return new LossyPump(source, target);
+  // A plain Observable fails when its queue overflows, but may emit up to `earlyItemsMax` items during `subscribe`.
   if (isObservable(source)) return new LossyPump(withOverflow(source, 'error'), target, earlyItemsMax);
   const iterator = findIterator(source);
   if (iterator !== undefined) return new IteratorPump(source, iterator, target);
@@ -163,6 +167,7 @@ class IteratorPump implements Pump {
     this.#release();
   }
 
+  /** Resolves true when there is credit, or false if the pump has stopped. */
   async #hasCredit(): Promise<boolean> {
     while (!this.#stopped && this.#target.credit === 0) {
       await new Promise<void>((resolve) => {
@@ -172,6 +177,7 @@ class IteratorPump implements Pump {
     return !this.#stopped;
   }
 
+  /** A method, so that the compiler does not narrow `#stopped` across an `await`. */
   #isStopped(): boolean {
     return this.#stopped;
   }
@@ -280,9 +286,9 @@ class CreditPump implements Pump, CreditRequest<unknown> {
 }
 
 /**
- * Maximum number of items that wait for the first credit of a handler. That credit is the `inputCredit` of another
- * node, which this one does not know, so the limit is far above any sensible value. Beyond it, the overflow policy
- * applies as if there were no credit.
+ * Maximum number of items that an Observable may emit before the reader can take any: during `subscribe`, or before the
+ * handler of a channel has granted its first credit. That credit is an option of another node (`inputCredit`) and
+ * unknown here, so the limit is far above any sensible value. Beyond it, the overflow policy applies.
  */
 const earlyItemsMax = 262_144;
 
@@ -324,6 +330,7 @@ class LossyPump implements Pump {
     if (this.#early !== undefined && this.#target.credit === 0) return;
     this.#takeEarly();
     while (!this.#stopped && this.#queue.size > 0 && this.#target.credit > 0) this.#send(this.#queue.shift());
+    // `#subscription` is still unset during `subscribe`, when the extra capacity must not shrink yet.
     if (this.#subscription !== undefined) this.#extraCapacity = Math.min(this.#extraCapacity, this.#queue.size);
     if (!this.#stopped && this.#end !== undefined && this.#queue.size === 0) {
       this.#stopped = true;

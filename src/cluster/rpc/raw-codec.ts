@@ -42,8 +42,9 @@ class RawCodec implements Codec {
   readonly sent = new InputCopies();
   readonly #received = new ByteBlock();
   /**
-   * The payload view that the last copy came from. With `#chunkNumber` it identifies the chunk, the bytes of one read
-   * from the connection, which usually contain many payloads.
+   * The payload view that the last copy came from. A connection reuses its view for all payloads, so with
+   * `#chunkNumber` it identifies a chunk: the bytes of one read from the connection, which usually contain many
+   * payloads.
    */
   #view: PayloadView | undefined;
   #chunkNumber = 0;
@@ -74,10 +75,12 @@ class RawCodec implements Codec {
   copyOf(payload: PayloadView): Uint8Array {
     const { bytes, dataStart: start, dataEnd: end } = payload;
     if (end - start > sharedBytesMax) {
+      // Report the allocation, so that a garbage collection can be triggered when many large buffers have piled up.
       gcTrigger.count(end - start);
       return bytes.slice(start, end);
     }
     const block = this.#received;
+    // The payload does not lie in the current chunk, so there is nothing to copy ahead.
     if (bytes !== payload.chunk) {
       this.#view = undefined;
       return block.view(block.add(bytes, start, end, end), end - start);

@@ -24,7 +24,7 @@ export interface FailedAttempt {
 /** The reason why a client's only server has closed the connection. */
 export interface ServerEnd {
   readonly message: string;
-  /** True if the server rejected SETUP, so that no call has run. */
+  /** True if the server rejected the connection's handshake (the RSocket SETUP frame), so that no call has run. */
   readonly isRefusal: boolean;
 }
 
@@ -54,6 +54,7 @@ export function toFailedAttempt(streamError: StreamFault, node: string, end?: Se
       : new ClusterError(streamError.written ? 'link-lost' : 'not-executed', end.message);
     return { error, notExecuted: end.isRefusal || !streamError.written, peerFailed: true };
   }
+  // `written`: the request was sent before the link ended, so the handler may have run.
   const error = streamError.written
     ? new ClusterError('link-lost', `the link to ${node} ended (${streamError.reason}) before the end of the answer`)
     : new ClusterError('not-executed', `the link to ${node} ended (${streamError.reason}) before the call was sent`);

@@ -105,6 +105,7 @@ export const rpcFields = fields(
     /** Functions that run around each call that this node makes; the first is the outermost. */
     clientInterceptors: list(callback<ClientInterceptor>(), { defaultValue: [], expected: 'a list of functions' }),
   },
+  // A field that is `null` is treated as missing.
   { forgives: 'null' },
 );
 

@@ -49,8 +49,8 @@ export type ServiceHandlers<Methods extends ContractMethods> = {
 };
 
 /**
- * Many items from another node. The call begins when a program starts to read; each new read is a new call. It has the context in which the
- * method was called, or that of its reader if there was none.
+ * The items of a stream or channel call. The call begins when a program starts to read; each new read is a new call. It
+ * runs in the request context in which the method was called, or in that of its reader if there was none.
  */
 export interface RpcStream<T> extends AsyncIterable<T> {
   /**
@@ -98,8 +98,8 @@ export type CustomSelect = (candidates: readonly SelectCandidate[]) => SelectCan
 export type Select = Strategy | CustomSelect;
 
 /**
- * Internal call option for a handler that forwards its own call. The new call keeps the `meta` header, and inherits no
- * deadline.
+ * Key of an internal call option, for a handler that only forwards the call that it serves. The new call keeps the
+ * header with the caller's request context (`meta`), and inherits no deadline.
  */
 export const passedOn: unique symbol = Symbol('passedOn');
 
@@ -129,9 +129,9 @@ export interface CallOptions {
   readonly instanceId?: string;
   /** Calls only instances that have all of these tags. */
   readonly tags?: Readonly<Record<string, string>>;
-  /** @internal */
+  /** @internal Marks a call that a handler only forwards. */
   readonly [passedOn]?: true;
-  /** @internal */
+  /** @internal Returns true for the errors that the caller retries itself, so that the call does not retry them too. */
   readonly [retriedByCaller]?: ((error: ClusterError) => boolean) | undefined;
 }
 
@@ -157,7 +157,7 @@ export interface RegisterOptions {
   readonly keepAnswersMs?: number;
   /**
    * Returns the scope of a call's idempotency key, such as its user. If it returns no string, a retry needs the same
-   * `meta` and headers.
+   * headers and the same `meta`, the strings of its request context.
    */
   readonly keyScope?: (
     call: Readonly<Record<'meta' | 'headers', Readonly<Record<string, string>>>>,

@@ -26,6 +26,7 @@ export function traceCalls(tracer?: Tracer): CallTracing {
       (call, next) => {
         const work: Work = { service: call.service, method: call.method, kind: CLIENT };
         if (call.kind !== 'stream' && call.kind !== 'channel') return inSpan(tracing, work, () => next(call));
+        // The key tells the call not to capture the current trace, because `TracedStream` starts a span for each read.
         const items = api.context.with(api.context.active().setValue(tracedReadsKey, true), () => next(call));
         return isRpcStream(items) ? new TracedStream(items, api, spansOf(tracing, work)) : items;
       },

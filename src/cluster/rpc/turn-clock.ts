@@ -2,8 +2,8 @@ import type { Clock, MonotonicMs } from '../../base/clock.js';
 
 /**
  * A cached clock for RPC calls. Reading the real clock takes at least 66 ns, and one chunk from a socket can start many
- * calls within microseconds. So one reading (a value of the real clock) is reused until the current run of microtasks
- * ends, but at most `usesMax` times.
+ * calls within microseconds. So one reading (a value of the real clock) is reused, at most `usesMax` times. The first
+ * reading queues a microtask that clears the cache; the time until then is called a run.
  *
  * If the program does long work between two calls of a run, the reading is stale for the second, whose deadline would
  * then come too early. `staleMs` later reports by how much.

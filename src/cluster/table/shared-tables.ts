@@ -135,6 +135,9 @@ export class SharedTables implements Tables, Startable {
     };
   }
 
+  /**
+   * Lets gossip carry the table's revision and hash: `own` supplies this node's, and `heard` receives those of others.
+   */
   #attach(name: string): Unlisten {
     return this.#deps.membership.attachDigest(name, {
       own: () => this.#machine.digest(name),
@@ -150,6 +153,7 @@ export class SharedTables implements Tables, Startable {
     else if (event.kind === 'joined') this.#machine.memberSeen(event.member, this.#effects);
   }
 
+  /** Sets up the channels of a link, once. Returns `undefined` if the link is down, or does not lead to a member. */
   #linkUp(link: Link): Channels | undefined {
     if (link.peer.role !== 'peer' || !link.up) return undefined;
     const known = this.#channels.get(link.id);
@@ -191,6 +195,7 @@ export class SharedTables implements Tables, Startable {
       { kind: 'table', interaction: 'channel', metadata: emptyBytes, data: emptyBytes, credit: creditWindow },
       sink,
     );
+    // `open` returns a string, the reason, if it fails. A full link is tried again.
     if (stream === 'full') this.#reopenLater(channels);
     channels.rows = typeof stream === 'string' ? undefined : stream;
   }
@@ -281,6 +286,7 @@ const noRows: ReadonlyMap<string, Uint8Array> = new Map();
 
 interface OpenTable {
   readonly listeners: Listeners<TableChange>;
+  /** Stops gossiping the table's digest. Undefined while the driver is not started. */
   detach: Unlisten | undefined;
 }
 

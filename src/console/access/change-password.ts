@@ -40,10 +40,12 @@ export async function changePassword(
 ): Promise<void> {
   const { name, account } = caller;
   requireUnrestrictedLogin(caller);
+  // Users of an external login, such as OIDC, have no account of their own name.
   if (account !== name) {
     throw new ClusterError('unauthorized', `${name} is not an account, so its password is set elsewhere`);
   }
-  // Whole fleets share one login, and one device must not lock out the others.
+  // An account without console permissions is usually shared by many devices, and one of them must not lock out the
+  // others.
   if (!caller.mustChangePassword && !caller.principal.hasAny('view')) {
     throw new ClusterError(
       'unauthorized',
@@ -52,6 +54,7 @@ export async function changePassword(
   }
   // A hash would be stored unchanged, with whatever cost parameters it specifies.
   if (isPasswordHash(password)) throw new ClusterError('invalid-options', 'give a password, not its hash');
+  // `from` is the client's address, for the limit on wrong passwords.
   const known = await guard.checkPassword(name, old, from);
   if (known?.user.account !== name) throw new ClusterError('unauthorized', 'the old password is wrong');
   if (caller.mustChangePassword && password === old) {

@@ -51,11 +51,13 @@ export class ConsolePort {
       server.keepAliveTimeout = 2 * open > connectionsMax ? crowdedKeepAliveMs : keepAliveMs;
     };
     server.on('connection', (socket: Socket) => {
+      // At the limit, try to make room by dropping an unauthenticated connection.
       if (open >= connectionsMax && !this.#unauthenticated.makeSpace(hostOf(socket))) return void socket.destroy();
       count(1);
       this.#enter(socket, hostOf(socket), requestMs);
       socket.once('close', () => {
         count(-1);
+        // Not a login: this only removes the entry of the closed connection.
         this.onLogin(socket);
       });
       return undefined;
@@ -65,6 +67,7 @@ export class ConsolePort {
       const entry = this.#entries.get(socket);
       if (entry === undefined) return;
       const client = this.findClient(request);
+      // Count the connection against the real client's address instead of the proxy's.
       entry.moveTo(client);
       // Health probes and proxies send unauthenticated requests on one connection for hours, so each response restarts
       // the timeout.

@@ -1,6 +1,6 @@
 /**
- * The two HTTP endpoints with which a browser logs in at the console through an OpenID Connect provider, by the
- * authorization code flow. Failed attempts are rate-limited by `guesses`.
+ * The two HTTP endpoints with which a browser logs in at the console (the web server of a node) through an OpenID
+ * Connect provider, by the authorization code flow.
  */
 import { ClusterError, errorText } from '../../base/errors.js';
 import { refusal, textResponse } from '../error-response.js';
@@ -34,6 +34,8 @@ export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promi
   }
   const [, state = '', nonce = '', verifier = ''] = cookie;
   const provider = await oidc.provider();
+  // `guesses` rate-limits failed logins. `way` names the entry point, `isRight` says whether an attempt succeeded, and
+  // `held` is called instead of the attempt if the client has failed too often.
   const claims = await guesses.guard(
     { way: 'console', remote: request.from, account: oidc.nameOf() },
     () =>

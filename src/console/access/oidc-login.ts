@@ -44,7 +44,10 @@ export class OidcLogin {
   #provider: Promise<OidcProvider> | undefined;
   /** Set after a failed discovery. Until this time, `#provider` remains the rejected promise. */
   #retryAt: MonotonicMs | undefined;
-  /** The cluster's majority time minus this machine's time, as given to the current `#provider`. */
+  /**
+   * The time on which most nodes of the cluster agree, minus this machine's time, as given to the current `#provider`.
+   * Tokens are validated against the former, in case this machine's clock is wrong.
+   */
   #skewMs = 0;
 
   /** Throws `invalid-options`. */

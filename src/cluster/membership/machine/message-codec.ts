@@ -21,12 +21,15 @@ import {
 import type { SwimMessage } from './messages.js';
 
 /**
- * Encodes and decodes the messages of the gossip protocol (`SwimMessage`). A datagram carries several, and each is
+ * Encodes and decodes the messages of the SWIM gossip protocol (`SwimMessage`). A datagram carries several, and each is
  * called a part.
  *
  * A part is `kind: u8, length: varint, body`. The length lets a reader skip unknown kinds, and unknown bytes after the
  * fields that it knows. Names are UTF-8 with a length, epochs take 7 bytes, other integers are LEB128, hashes take 4
  * bytes.
+ *
+ * An epoch identifies one run of a node, and an incarnation is the node's update counter within that run. `life` is the
+ * description of one run: its name, epoch, address and versions. `messages.ts` documents each message.
  */
 
 /** Appends one part. */
@@ -37,7 +40,7 @@ export function encodePart(writer: ByteWriter, message: SwimMessage): void {
   writer.block(scratch.view());
 }
 
-/** Encodes one part by itself, for a queue. */
+/** Encodes one part into a buffer of its own, so that it can be queued and added to later datagrams. */
 export function partToBytes(message: SwimMessage): Uint8Array {
   const writer = new ByteWriter(96);
   encodePart(writer, message);
@@ -57,6 +60,7 @@ export function tableNumber(name: string): number {
  * out of range. Byte fields are views of the datagram.
  */
 export function decodePart(kindNumber: number, reader: ByteReader): SwimMessage | 'unknown' | 'malformed' {
+  // The four lists of kinds are numbered consecutively, so at most one of these lookups finds an entry.
   const probe = probeKinds[kindNumber - 1];
   const update = updateKinds[kindNumber - 1 - probeKinds.length];
   const table = tableKinds[kindNumber - 1 - probeKinds.length - updateKinds.length];
@@ -73,10 +77,16 @@ export function decodePart(kindNumber: number, reader: ByteReader): SwimMessage 
 // Parts are encoded one at a time and fit into a datagram, so all state machines can share one buffer.
 const scratch = new ByteWriter(1500);
 
-/** The order defines the wire format: the number of a kind is its position, counted from 1. */
+/**
+ * The order of these four lists defines the wire format: the number of a kind is its position in their concatenation,
+ * counted from 1. `ask` is SWIM's ping-req, and `gone` says that another node is now at the pinged address.
+ */
 const probeKinds = ['ping', 'ack', 'ask', 'nack', 'gone'] as const;
+/** Changes in the status of one member. */
 const updateKinds = ['alive', 'record', 'suspect', 'failed', 'left'] as const;
+/** Messages for joining, synchronising the member table and fetching metadata, and padding. */
 const tableKinds = ['join', 'welcome', 'sync', 'sync-end', 'metadata-wanted', 'metadata', 'pad'] as const;
+/** Application messages: `spread` is for all members, `direct` for the receiver only. */
 const userKinds = ['spread', 'direct'] as const;
 
 type ProbeKind = (typeof probeKinds)[number];
@@ -105,6 +115,7 @@ function isProbe(message: SwimMessage): message is OfKind<ProbeKind> {
   return (kindNumbers[message.kind] ?? 0) <= probeKinds.length;
 }
 
+/** Valid only after `isProbe` has returned false, because probe kinds also pass this comparison. */
 function isUpdate(message: SwimMessage): message is OfKind<UpdateKind> {
   return (kindNumbers[message.kind] ?? 0) <= probeKinds.length + updateKinds.length;
 }

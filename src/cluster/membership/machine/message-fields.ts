@@ -78,7 +78,10 @@ export function writeAccusation(writer: ByteWriter, accusation: Accusation): voi
   writer.text(accusation.from);
 }
 
-/** Writes a member's generation with its incarnation. */
+/**
+ * Writes a member's generation with its incarnation. `wireMin` and `wireMax` are the range of protocol versions that
+ * the member reads.
+ */
 export function writeRecord(writer: ByteWriter, generation: MemberGeneration, incarnation: number): void {
   writeId(writer, generation.name, generation.epoch);
   writer.varint(incarnation);
@@ -86,12 +89,13 @@ export function writeRecord(writer: ByteWriter, generation: MemberGeneration, in
   writer.u8(generation.wireMin);
   writer.u8(generation.wireMax);
   writer.varint(generation.metadataVersion);
+  // Version 0 means that the member has no metadata, so the hash and length are omitted.
   if (generation.metadataVersion === 0) return;
   writer.u32(generation.metadataHash);
   writer.varint(generation.metadataBytes);
 }
 
-/** Reads what `writeRecord` wrote. */
+/** Reads what `writeRecord` wrote. The generation is returned as `life`. */
 export function readRecord(reader: ByteReader): { life: MemberGeneration; incarnation: number } {
   const name = readName(reader);
   const epoch = readEpoch(reader);
@@ -134,7 +138,10 @@ export function readTables(reader: ByteReader): readonly NumberedDigest[] {
 const noTables: readonly NumberedDigest[] = [];
 const statuses: readonly MemberStatus[] = ['alive', 'suspect', 'failed', 'left'];
 
-/** Writes the `known` field of a `welcome`. A status byte of 0 means that the name is unknown. */
+/**
+ * Writes the `known` field of a `welcome`: the responder's entry for the name of a joining node. A status byte of 0
+ * means that it has no entry.
+ */
 export function writeKnown(writer: ByteWriter, known: KnownGeneration | undefined): void {
   writer.u8(known === undefined ? 0 : 1 + statuses.indexOf(known.status));
   if (known === undefined) return;
@@ -160,7 +167,10 @@ export function readKnown(reader: ByteReader): KnownGeneration | undefined {
   };
 }
 
-/** Reads the leaf hashes of a `sync` request. Returns `undefined` if they are malformed. */
+/**
+ * Reads a `sync` request, which has 2^`bits` hashes of four bytes, one for each group of members (leaf). Returns
+ * `undefined` if it is malformed.
+ */
 export function readSync(reader: ByteReader): SyncMessage | undefined {
   const bits = reader.u8();
   if (bits > leafBitsMax || reader.remaining < 4 << bits) return undefined;

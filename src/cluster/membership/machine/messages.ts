@@ -95,6 +95,7 @@ export interface GoneMessage {
  */
 export interface RecordMessage {
   readonly kind: 'alive' | 'record';
+  /** The run of the member that is announced: its name, epoch, address and versions. */
   readonly life: MemberGeneration;
   readonly incarnation: number;
 }
@@ -131,7 +132,9 @@ export interface LeftMessage {
 /** Requests what is known about the name of a node that is joining or reconnecting. May be repeated. */
 export interface JoinMessage {
   readonly kind: 'join';
+  /** Echoed in the `welcome`, to match it to this request. */
   readonly nonce: number;
+  /** The run of the joining node: its name, epoch, address and versions. */
   readonly life: MemberGeneration;
   readonly incarnation: number;
 }
@@ -190,6 +193,7 @@ export interface MetadataMessage {
 /** Padding that makes a request longer, so that a forged sender address cannot be used to amplify traffic. */
 export interface PadMessage {
   readonly kind: 'pad';
+  /** Number of padding bytes. */
   readonly bytes: number;
 }
 

@@ -11,7 +11,9 @@ import { pickSlots } from './probe-order.js';
 
 /** A fetch in progress of one version of a member's metadata. */
 interface Pull {
+  /** The member's index in the member table. */
   readonly slot: number;
+  /** Identifies the run of the member, which gets a higher epoch at each start. */
   readonly epoch: number;
   readonly version: number;
   readonly bytes: Uint8Array;
@@ -48,6 +50,7 @@ export class Metadata {
   readonly #cache = new Map<number, { readonly epoch: number; readonly version: number; readonly bytes: Uint8Array }>();
   /** Fetches in progress, by slot. */
   readonly #pulls = new Map<number, Pull>();
+  /** Reused buffer for the result of `pickSlots`. */
   readonly #picked: number[] = [];
 
   constructor(parts: SwimParts, memberStates: MemberStates, outbox: Outbox) {
@@ -56,17 +59,20 @@ export class Metadata {
     this.#outbox = outbox;
   }
 
+  /** When `tick` has work to do. Infinity if no fetch is in progress. */
   get nextAt(): number {
     let next = Number.POSITIVE_INFINITY;
     for (const pull of this.#pulls.values()) next = Math.min(next, pull.retryAt);
     return next;
   }
 
-  /** A member's current metadata, if it was fetched. */
+  /** A member's current metadata, or `undefined` if it has not been fetched yet. */
   find(slot: number): Uint8Array | undefined {
     const { table, self } = this.#parts;
     const generation = table.generationOf(slot);
+    // `self.life` describes the current run of this node.
     if (generation.name === self.life.name) return self.metadata;
+    // Version 0 means that the member has no metadata.
     if (generation.metadataVersion === 0) return emptyBytes;
     const held = this.#cache.get(slot);
     return held?.epoch === generation.epoch && held.version === generation.metadataVersion ? held.bytes : undefined;
@@ -103,11 +109,13 @@ export class Metadata {
     const isCurrent = generation.epoch === request.epoch && generation.metadataVersion === request.version;
     if (bytes === undefined || !isCurrent || request.offset >= bytes.length) return;
     const { name, epoch, version, offset } = request;
+    // A sender address can be forged, so `answerBytesMax` limits the response to a multiple of the request's length.
     if ((requester.answerBytesMax ?? Number.POSITIVE_INFINITY) < this.#rangeBytes + rangeHeadBytes) {
       counts['drop-amplifying'] += 1;
       return;
     }
     const range = bytes.subarray(offset, offset + this.#rangeBytes);
+    // With slot -1, the outbox adds no gossip to the datagram.
     this.#outbox.toAddress(
       requester.address,
       -1,
@@ -124,6 +132,8 @@ export class Metadata {
     const { offset, bytes } = message;
     const index = offset / this.#rangeBytes;
     const length = Math.min(this.#rangeBytes, pull.bytes.length - offset);
+    // Ignore duplicates and ranges of the wrong length. For an invalid offset the flag is `undefined`, so that range is
+    // ignored too.
     if (pull.got[index] !== 0 || bytes.length !== length) return;
     pull.bytes.set(bytes, offset);
     pull.got[index] = 1;
@@ -169,7 +179,7 @@ export class Metadata {
     return generation.epoch === pull.epoch && generation.metadataVersion === pull.version;
   }
 
-  /** Requests the first missing ranges. Each one that arrives requests one more. */
+  /** Requests up to `windowRanges` missing ranges. Whenever one arrives, `receive` requests one more. */
   #requestMissing(now: MonotonicMs, pull: Pull, out: SwimEffects): void {
     const { table, random, self } = this.#parts;
     pull.retryAt = after(now, this.#retryMs * (pull.tries + 1));
@@ -194,6 +204,8 @@ export class Metadata {
     const { epoch, version } = pull;
     const offset = index * this.#rangeBytes;
     const request = { kind: 'metadata-wanted', name: table.nameOf(pull.slot), epoch, version, offset } as const;
+    // Without encryption, the request is padded to 30 % of a datagram (`share`), so that a whole range stays within the
+    // responder's amplification limit. Slot -1 selects the wire version for unknown nodes.
     this.#outbox.sendRequest({ address: table.generationOf(from).address, slot: -1, share: 0.3 }, [request], out);
   }
 
@@ -205,6 +217,10 @@ export class Metadata {
     return this.#parts.options.datagramMaxBytes >= 1300 ? 1024 : 256;
   }
 
+  /**
+   * Verifies complete content and caches it. Content with a wrong hash is fetched again, and outdated content is
+   * dropped.
+   */
   #finish(now: MonotonicMs, pull: Pull, out: SwimEffects): void {
     const { table, counts } = this.#parts;
     if (this.#isCurrent(pull) && hashBytes(pull.bytes) !== table.generationOf(pull.slot).metadataHash) {

@@ -9,7 +9,7 @@ export interface OtherGeneration {
   readonly address: string;
 }
 
-/** Result of a check: whether the other generation responded. */
+/** Result of a check: whether the other generation responded (`answers`) or not (`silent`). */
 export type NameVerdict = { readonly kind: 'answers' | 'silent'; readonly other: OtherGeneration };
 
 /**
@@ -21,7 +21,9 @@ export class NameCheck {
   readonly #parts: SwimParts;
   readonly #outbox: Outbox;
   readonly #drawSeq: () => number;
+  /** The generation that is being checked. `undefined` while no check runs. */
   #other: OtherGeneration | undefined;
+  /** Sequence number of all pings of the check, which a response echoes. */
   #seq = 0;
   #pingAt: MonotonicMs;
   #endAt: MonotonicMs;
@@ -38,6 +40,7 @@ export class NameCheck {
     return this.#other !== undefined;
   }
 
+  /** When `tick` has work to do. Infinity while no check runs. */
   get nextAt(): number {
     return this.#other === undefined ? Number.POSITIVE_INFINITY : Math.min(this.#pingAt, this.#endAt);
   }
@@ -80,7 +83,9 @@ export class NameCheck {
     const other = this.#other;
     if (other === undefined) return;
     this.#pingAt = after(now, this.#parts.options.nameCheckMs / pingsPerCheck);
+    // `self.life` describes this node's own generation.
     const { name } = this.#parts.self.life;
+    // -1: the recipient has no entry in the member table, so no gossip is added to the ping.
     this.#outbox.toAddress(other.address, -1, [{ kind: 'ping', seq: this.#seq, name, epoch: other.epoch }], out);
   }
 

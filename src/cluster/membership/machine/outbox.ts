@@ -5,11 +5,12 @@ import type { SwimParts } from './swim-parts.js';
 
 /**
  * Builds, encrypts and sends all datagrams of the SWIM state machine. Each method builds its datagrams synchronously in
- * one shared buffer. `slot` is the recipient's index in the member table, or -1 for an unknown node.
+ * one shared buffer. `slot` is the recipient's index in the member table, or -1 for an unknown node. `self.life`
+ * describes the current run of this node, and `datagramSeal` encrypts if there is a cluster key.
  *
- * Ordinary messages to a member carry two extras. A member that is suspect or considered failed gets that accusation
- * (the notice), so that it can refute it (Lifeguard's buddy system). Queued gossip fills the remaining space. Unknown
- * nodes get neither.
+ * Ordinary messages to a member carry two extras. A member that is suspect or considered failed gets that accusation,
+ * so that it can refute it (the buddy system of Lifeguard, an extension of SWIM). Queued gossip fills the remaining
+ * space. Unknown nodes get neither.
  *
  * Without a cluster key, sender addresses can be forged. To prevent amplification, requests with long responses are
  * padded, and gossip is piggybacked on a response only if it goes to the member's known address.
@@ -58,7 +59,10 @@ export class Outbox {
     this.#send(address, out);
   }
 
-  /** Sends only updates. Returns false if there were none, or none that fits. */
+  /**
+   * Sends only the recipient's accusation, if any, and queued gossip. Returns false if there was nothing, or nothing
+   * that fits.
+   */
   sendUpdates(slot: number, out: SwimEffects): boolean {
     this.#begin(slot);
     const before = this.#writer.space;
@@ -70,9 +74,9 @@ export class Outbox {
   }
 
   /**
-   * Notifies a suspect of its suspicion. A private suspicion is one that is not gossiped, because this node's own
-   * network may be down. Any response ends it, so the suspect is then only pinged. No gossip is added: its few
-   * transmissions would be wasted on a member that is probably unreachable.
+   * Notifies a member that it is suspect. If the suspicion is private (not gossiped, because this node's own network
+   * may be down), the member is only pinged, since any response ends such a suspicion. No gossip is added: an update is
+   * sent only a few times, and one of them would be wasted on a member that is probably unreachable.
    */
   sendNotice(slot: number, out: SwimEffects): void {
     const { table, suspicions } = this.#parts;
@@ -158,6 +162,7 @@ export class Outbox {
     this.#unknownPeerVersion = version;
   }
 
+  /** Starts a datagram in the highest wire version that both this node and the recipient support. */
   #begin(slot: number): void {
     const { self, table } = this.#parts;
     const { wireMin, wireMax, name, epoch } = self.life;
@@ -168,6 +173,7 @@ export class Outbox {
 
   #packUpdates(): void {
     const { gossip, spreads, table } = this.#parts;
+    // Membership updates come first, then application broadcasts (`spreads`).
     gossip.pack(this.#writer, table.liveCount);
     spreads.pack(this.#writer, table.liveCount);
   }
@@ -189,6 +195,7 @@ export class Outbox {
   }
 
   #pad(bytes: number): void {
+    // The padding message itself needs up to three bytes for its kind and length.
     const headBytes = 3;
     if (bytes > headBytes) this.#writer.add({ kind: 'pad', bytes: Math.min(bytes, this.#writer.space) - headBytes });
   }

@@ -8,14 +8,14 @@ import type { SwimMessage } from './messages.js';
 /**
  * Writes and reads the datagrams of the gossip protocol. Layout:
  *
- *     version: u8 | label hash: u32 | sender name: text | sender epoch: 7 bytes | parts...
- *     part: kind u8 | length varint | body
+ * `version: u8 | label hash: u32 | sender name: text | sender epoch: 7 bytes | parts...`
  *
- * Each part is one message. The label is the name that keeps clusters apart. With a cluster key, all of this is
- * encrypted (sealed) by `DatagramSeal`, whose header has the label hash at the same position.
+ * Each part is one message: `kind: u8 | length: varint | body`. The label is the name that keeps clusters apart, and
+ * the epoch identifies one run of the sender. With a cluster key, all of this is encrypted (sealed) by `DatagramSeal`,
+ * whose header has `sealedMark` in place of the version, and the label hash at the same position.
  *
- * Version 0 is the *version notice*, the response of a node that cannot read the sender's version:
- * `0 | label hash | lowest u8 | highest u8`. Its format is the same in all releases.
+ * Version 0 is the *version notice*, the response of a node that cannot read the sender's version: `0 | label hash |
+ * lowest u8 | highest u8`. Its format is the same in all releases.
  */
 
 /** The sender of a datagram, as the datagram states it. */
@@ -119,6 +119,7 @@ export class PacketReader {
     return this.#notice;
   }
 
+  /** Reads the header of a datagram. After `ok`, `head` is its sender and `next` returns its parts. */
   open(bytes: Uint8Array): PacketOpening {
     const reader = new ByteReader(bytes);
     const version = reader.u8();
@@ -164,6 +165,7 @@ export class PacketReader {
 export function isFromNode(bytes: Uint8Array): boolean {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
+  // Skip the label hash.
   reader.u32();
   if (version === sealedMark) return bytes.length > sealedBytesMin;
   readName(reader);

@@ -6,12 +6,13 @@ import { deafMembersMin, type SwimParts } from './swim-parts.js';
 /**
  * Suspicions that this node does not gossip. If no datagram from anyone arrived while a probe was waiting, this node's
  * own network is the likely cause. The member becomes suspect locally, so that no work is sent to it, but other nodes
- * are not notified. The first datagram that arrives ends these suspicions, and the members are probed again. A node
- * that stays partitioned gossips its verdicts when the suspicions expire.
+ * are not notified. The first datagram that arrives ends these suspicions, and the members are probed again. If none
+ * arrives before the suspicions expire, the members are declared failed, and that is gossiped.
  */
 export class PrivateSuspicions {
   readonly #parts: SwimParts;
   readonly #memberStates: MemberStates;
+  /** The privately suspected members, as indices (slots) in the member table. */
   readonly #slots: number[] = [];
 
   constructor(parts: SwimParts, memberStates: MemberStates) {
@@ -25,6 +26,8 @@ export class PrivateSuspicions {
    */
   isLocalFailure(waitedFrom: MonotonicMs): boolean {
     const { options, table, contactCheck } = this.#parts;
+    // A node is called deaf while it receives nothing. `holdWhenDeaf` enables private suspicions, and `deafMembersMin`
+    // is the smallest cluster in which they are used.
     return options.holdWhenDeaf && table.liveCount >= deafMembersMin && contactCheck.lastReceivedAt < waitedFrom;
   }
 
@@ -35,7 +38,9 @@ export class PrivateSuspicions {
     const incarnation = table.incarnationOf(slot);
     const suspicion = suspicions.start(now, { slot, incarnation }, { members: table.liveCount });
     suspicion.isPrivate = true;
+    // `own`: this node's own probe raised the suspicion.
     suspicion.own = true;
+    // Record this node as the first accuser. `false`: it saw no refused connection.
     suspicions.confirm(suspicion, self.life.name, false);
     table.mark(slot, 'suspect', incarnation, now);
     suspectNotices.schedule(suspicion);
@@ -59,7 +64,7 @@ export class PrivateSuspicions {
 }
 
 /**
- * Maximum number of private suspicions. It exceeds the number of probes that fit into the time for which suspicions are
- * extended.
+ * Maximum number of private suspicions. While this node receives nothing, its suspicions are extended for a limited
+ * time. Fewer probes than this can fail in that time.
  */
 const suspicionsMax = 64;

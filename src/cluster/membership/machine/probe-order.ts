@@ -9,7 +9,9 @@ import type { Random } from '../../../base/random.js';
  */
 export class ProbeOrder {
   readonly #random: Random;
+  /** A round has 2^`#bits` positions. Always even, because the Feistel network splits a position into halves. */
   #bits = 2;
+  /** Key of this round's permutation. 0 until the first round begins. */
   #key = 0;
   #position = 0;
 

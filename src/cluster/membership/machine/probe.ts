@@ -23,6 +23,7 @@ export interface ProberDeps {
 interface Probe {
   /** The target's index in the member table. */
   readonly slot: number;
+  /** Identifies the target's run. It differs from the epoch in the table if the target has restarted since. */
   readonly epoch: number;
   readonly seq: number;
   startedAt: MonotonicMs;
@@ -63,6 +64,7 @@ export class Prober {
   /** True if the last regular probe went to the ring successor. Alternates with the random order. */
   #isRingTurn = false;
   readonly #trips = new RoundTrips();
+  /** Reused buffer for the slots of the chosen relays. */
   readonly #picked: number[] = [];
   readonly #drawSeq: () => number;
   /** The probe of the current period. `undefined` if it has failed or there was no target. */
@@ -110,7 +112,10 @@ export class Prober {
     if (probe.phase === 'direct') this.#trips.add(now - probe.startedAt);
     probe.phase = 'answered';
     const { health, options } = this.#parts;
+    // Local health counts problems: -1 improves it, and +1 worsens it.
     health.change(-1);
+    // Unless `healthScalesAnswered` is set, a successful probe ends its period at the normal length, even if poor local
+    // health had extended it.
     if (options.healthScalesAnswered) return true;
     const unscaledAt = after(probe.startedAt, options.probePeriodMs);
     if (unscaledAt < this.#nextProbeAt) this.#nextProbeAt = unscaledAt > now ? unscaledAt : now;
@@ -147,6 +152,7 @@ export class Prober {
     // Another process at the address is as strong evidence as a refused connection, unless the table already has the
     // member's new generation.
     if (table.isLive(probe.slot) && table.generationOf(probe.slot).epoch === probe.epoch) {
+      // `true` marks the accusation as backed by a refused connection.
       this.#memberStates.accuse(now, probe.slot, true, out);
     }
     return true;
@@ -212,8 +218,8 @@ export class Prober {
     const own = this.#ownSlot();
     const isRelay = (slot: number): boolean => slot !== own && slot !== probe.slot && table.isAlive(slot);
     const { indirectProbes, suspectIndirectProbes } = options;
-    // The node that raised the suspicion has already probed indirectly. One more path is enough to confirm or refute
-    // it.
+    // A target that is already suspect gets fewer relays: the node that raised the suspicion has probed it indirectly,
+    // so one more path is enough to confirm or refute that result.
     const count = table.isAlive(probe.slot) ? indirectProbes : Math.min(indirectProbes, suspectIndirectProbes);
     const selection = { capacity: table.capacity, count };
     pickSlots(random, selection, isRelay, this.#picked);
@@ -224,6 +230,7 @@ export class Prober {
     const pingRequest: PingRequestMessage = { kind: 'ask', seq: probe.seq, name, epoch, address, nackMs };
     for (const relay of this.#picked) this.#outbox.toMember(relay, [pingRequest], out);
     probe.nacksDue = this.#picked.length;
+    // `streamPing` enables the additional ping over TCP.
     if (!options.streamPing) return;
     const ping: PingMessage = { kind: 'ping', seq: probe.seq, name, epoch };
     this.#outbox.overStream(probe.slot, [ping], out);
@@ -236,14 +243,16 @@ export class Prober {
     counts['probe-failed'] += 1;
     const missed = Math.max(0, probe.nacksDue - probe.nacks);
     counts['nack-missed'] += missed;
-    // If all nacks arrived, this node's own network works, so the member is to blame. The paper lowers local health in
-    // that case too.
+    // Local health gets worse for a failed probe, and again if nacks are missing. With `healthTrustsNacks`, the failure
+    // alone does not count if relays were used: their nacks show whether this node's own network works. The Lifeguard
+    // paper always counts it.
     if (!options.healthTrustsNacks || probe.nacksDue === 0) health.change(1);
     if (missed > 0) health.change(1);
     const isSameGeneration =
       table.findStatus(probe.slot) !== undefined && table.generationOf(probe.slot).epoch === probe.epoch;
     if (!isSameGeneration) return;
     this.#parts.peerLags.silentFrom(probe.slot, probe.startedAt);
+    // The relays were contacted at `timeoutAt`, so their nacks should have arrived since then.
     if (this.#privateSuspicions.isLocalFailure(probe.nacksDue > 0 ? probe.timeoutAt : probe.startedAt)) {
       this.#privateSuspicions.suspect(now, probe.slot, out);
     } else {
@@ -252,6 +261,7 @@ export class Prober {
   }
 
   #ownSlot(): number {
+    // `self.life` describes the current run of this node.
     return this.#parts.table.findSlot(this.#parts.self.life.name);
   }
 }

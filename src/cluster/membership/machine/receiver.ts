@@ -34,13 +34,14 @@ export interface ReceiverDeps {
 
 /**
  * Entry point for every datagram of the SWIM state machine, called by `SwimMachine.receive`. It decrypts the datagram,
- * checks its label (the name that keeps clusters apart), version and sender, and dispatches each message (part) to the
- * component that handles it. It also responds to pings.
+ * checks its label (the name that keeps clusters apart), version and sender, and dispatches each message to the
+ * component that handles it. It also responds to pings. `self.life` describes the current run of this node, and an
+ * epoch identifies one run of a node.
  *
- * While the node is joining, only `ack`, `gone`, `join` and `welcome` are handled. The pings of all components share
- * one series of sequence numbers, so an `ack` or `gone` is offered to each component in turn. Any accepted datagram
- * shows that this node's network works, and ends its private suspicions: those that it did not gossip because it was
- * receiving nothing at all.
+ * While the node is joining, only `ack`, `gone` (another node is at the pinged address), `join` and `welcome` are
+ * handled. The pings of all components share one series of sequence numbers, so an `ack` or `gone` is offered to each
+ * component in turn. Any accepted datagram shows that this node's network works, and ends its private suspicions: those
+ * that it did not gossip because it was receiving nothing at all.
  *
  * Invariants: bad input is dropped and counted, and never throws. Without a cluster key, `sync` and metadata responses
  * are limited by the length of the request (`amplificationMax`).
@@ -69,6 +70,7 @@ export class Receiver {
     counts['datagrams-received'] += 1;
     counts['bytes-received'] += bytes.length;
     const plain = parts.datagramSeal === undefined ? bytes : parts.datagramSeal.open(now, bytes);
+    // Decryption returns a string, the reason, if it rejects the datagram.
     if (typeof plain === 'string') {
       counts[`drop-${plain}`] += 1;
       reportForeignNode(from, plain, bytes, out);
@@ -77,6 +79,7 @@ export class Receiver {
     const responseBytesMax =
       parts.datagramSeal === undefined ? bytes.length * amplificationMax : Number.POSITIVE_INFINITY;
     const opening = this.#reader.open(plain);
+    // A version notice: the sender could not read this node's datagram, and states the versions that it supports.
     if (opening === 'notice') {
       const [wireMin, wireMax] = this.#reader.notice;
       joiner.incompatible({ address: from, wireMin, wireMax }, out);
@@ -111,8 +114,8 @@ export class Receiver {
       }
     }
     if (!isAccused || !options.dogpile || !joiner.isUp) return;
-    // The sender has accused this node of being suspect or failed, so send it the refutation directly. Gossip may not
-    // reach it, or may have stopped carrying the refutation.
+    // The sender has accused this node of being suspect or failed, so send it the refutation directly (if the option
+    // `dogpile` is on). Gossip may not reach the sender, or may have stopped carrying the refutation.
     const slot = findSender(table, origin.head);
     if (slot >= 0) outbox.sendAlive(slot, out);
   }
@@ -131,7 +134,8 @@ export class Receiver {
     const { options, contactCheck, table, suspicions } = parts;
     const silentMs = contactCheck.recordDatagram(now, options.probePeriodMs);
     privateSuspicions.endAll(out);
-    // Time in which this node received nothing must not count against the suspects.
+    // Time in which this node received nothing must not count against the suspects. `holdWhenDeaf` enables this rule
+    // for clusters of at least `deafMembersMin` members.
     if (silentMs > 0 && options.holdWhenDeaf && table.liveCount >= deafMembersMin) {
       suspicions.extendBySilence(now, silentMs);
     }
@@ -143,7 +147,7 @@ export class Receiver {
     else if (message.kind === 'gone') this.#gone(now, message.seq, out);
     else if (message.kind === 'join') joiner.onJoin(sender.address, message, out);
     else if (message.kind === 'welcome') joiner.onWelcome(now, sender, message, out);
-    // A node that is not up yet ignores all other messages.
+    // A node that is still joining ignores all other messages.
     else if (message.kind !== 'pad' && joiner.isRunning) this.#dispatchUp(now, sender, message, out);
   }
 
@@ -204,6 +208,7 @@ export class Receiver {
    */
   #successorOf(sender: Sender): readonly RecordMessage[] {
     const { table } = this.#deps.parts;
+    // A sender with a slot is the current run of its name, so nothing has replaced it.
     const slot = sender.slot >= 0 ? -1 : table.findSlot(sender.head.name);
     if (slot < 0 || !table.isLive(slot) || table.generationOf(slot).epoch <= sender.head.epoch) return noRecords;
     return [{ kind: 'alive', life: table.generationOf(slot), incarnation: table.announcedIncarnationOf(slot) }];
@@ -217,6 +222,7 @@ export class Receiver {
   #acked(now: MonotonicMs, sender: Sender, ack: AckMessage, out: SwimEffects): void {
     const { joiner, relay, prober, antiEntropy, digests, restartCheck, memberStates } = this.#deps;
     if (joiner.acked(now, ack.seq, out) || !joiner.isRunning) return;
+    // If the ping was sent to verify that a member has restarted, the result is the record of its new run.
     const confirmed = restartCheck.acked(ack.seq, sender.head);
     if (confirmed !== undefined) memberStates.learn(now, confirmed, out);
     if (!relay.acked(ack.seq, out)) prober.acked(now, ack.seq);
@@ -229,6 +235,7 @@ export class Receiver {
 
 type UpMessage = Exclude<SwimMessage, { kind: 'ack' | 'gone' | 'join' | 'welcome' | 'pad' }>;
 
+/** The source of a datagram. Its `slot` is the result of `findSender`, so -1 for an unknown node. */
 interface Sender extends SyncPeer {
   readonly head: PacketHead;
 }
@@ -264,7 +271,7 @@ const noRecords: readonly RecordMessage[] = [];
 const noticeBytes = 7;
 /**
  * Without encryption, a response is at most this many times as long as the request. QUIC (RFC 9000, section 8.1) uses
- * 3; here the final part counts too.
+ * 3. The factor is higher here because it also covers the message that ends a response.
  */
 const amplificationMax = 4;
 /** Cap on the reported lag. The value is only informational. */

@@ -13,6 +13,7 @@ import type { SwimParts } from './swim-parts.js';
 export class Reconnect {
   readonly #parts: SwimParts;
   readonly #random: Random;
+  /** The time at which each address was lost. */
   readonly #lost: BoundedMap<string, MonotonicMs>;
   #nextAt: MonotonicMs;
 

@@ -6,11 +6,14 @@ import type { SwimParts } from './swim-parts.js';
 
 /** A ping that this node sent on behalf of another node. */
 interface RelayedPing {
+  /** The requester's address. */
   readonly asker: string;
   /** The requester's index in the member table. */
   readonly askerSlot: number;
+  /** Sequence number of the ping-req, which the forwarded ack or the nack must echo. */
   readonly askerSeq: number;
   nackAt: MonotonicMs;
+  /** When the entry is dropped. Until then, a late ack is still forwarded. */
   endAt: MonotonicMs;
   nacked: boolean;
 }
@@ -25,6 +28,7 @@ export class Relay {
   readonly #parts: SwimParts;
   readonly #outbox: Outbox;
   readonly #drawSeq: () => number;
+  /** Pings in progress, by the sequence number that this node gave them. */
   readonly #pings = new Map<number, RelayedPing>();
 
   constructor(parts: SwimParts, outbox: Outbox, drawSeq: () => number) {
@@ -70,6 +74,7 @@ export class Relay {
       nacked: false,
     });
     const known = table.findSlot(request.name);
+    // -1 unless the table has the requested run (epoch) of the target.
     const slot = known >= 0 && table.generationOf(known).epoch === request.epoch ? known : -1;
     const ping = { kind: 'ping', seq, name: request.name, epoch: request.epoch } as const;
     // Even if the epoch differs, the ping goes to the address in the table, never to the one in the request.

@@ -4,7 +4,9 @@
  * count as accepted.
  */
 export class ReplayWindow {
+  /** A circular bitmap: sequence number n has the bit n % `windowMax`. */
   readonly #bits = new Uint32Array(windowMax / 32);
+  /** -1 until a number has been accepted. */
   #highest = -1;
 
   /** Returns true if a number was not accepted yet. */
@@ -16,6 +18,7 @@ export class ReplayWindow {
 
   /** Accepts a number. Call it only after the datagram was authenticated: a forged number would move the window. */
   accept(number: number): void {
+    // When the window advances, the bits of the skipped numbers still belong to older numbers, and must be cleared.
     if (number - this.#highest >= windowMax) this.#bits.fill(0);
     else for (let passed = this.#highest + 1; passed < number; passed += 1) this.#clear(passed);
     this.#bits[wordOf(number)] = (this.#bits[wordOf(number)] ?? 0) | maskOf(number);

@@ -6,6 +6,7 @@ import type { PacketHead } from './packet.js';
 import type { SwimParts } from './swim-parts.js';
 
 interface PendingCheck {
+  /** The report to verify. Its `life` describes the new generation: name, epoch and address. */
   readonly record: RecordMessage;
   readonly endAt: MonotonicMs;
   /** When the ping is repeated. Infinity once it has been repeated. */
@@ -25,7 +26,10 @@ export class RestartCheck {
   readonly #drawSeq: () => number;
   /** Checks in progress, by the sequence number of their ping. */
   readonly #open = new Map<number, PendingCheck>();
-  /** The report that `acked` returned last. `isUnconfirmed` lets this very object pass. */
+  /**
+   * The report that `acked` returned last. The caller applies it through `isUnconfirmed` again, which must not start a
+   * second check for it.
+   */
   #confirmed: RecordMessage | undefined;
 
   constructor(parts: SwimParts, outbox: Outbox, drawSeq: () => number) {
@@ -48,6 +52,7 @@ export class RestartCheck {
   isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean {
     const { table, counts, options } = this.#parts;
     const { name, epoch } = record.life;
+    // `proveClaims` is the option that enables these checks.
     const needsCheck = options.proveClaims && table.isLive(slot);
     if (record === this.#confirmed || !needsCheck) return false;
     for (const open of this.#open.values()) {
@@ -99,6 +104,7 @@ export class RestartCheck {
 
   #ping(seq: number, { life }: RecordMessage, out: SwimEffects): void {
     const { name, epoch, address } = life;
+    // -1: the new generation is not in the member table yet, so no gossip is added to the ping.
     this.#outbox.toAddress(address, -1, [{ kind: 'ping', seq, name, epoch }], out);
   }
 }

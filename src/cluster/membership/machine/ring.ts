@@ -34,6 +34,7 @@ export class Ring {
     let distanceMin = Number.POSITIVE_INFINITY;
     for (let slot = 0; slot < this.#table.capacity; slot += 1) {
       if (slot === own || !this.#table.isLive(slot)) continue;
+      // The unsigned difference wraps around, so it is the clockwise distance on the ring.
       const distance = (this.#table.nameHashOf(slot) - ownHash) >>> 0;
       if (distance >= distanceMin) continue;
       distanceMin = distance;

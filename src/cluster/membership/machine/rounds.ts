@@ -17,8 +17,9 @@ export class GossipRounds {
     this.#lateAt = now;
   }
 
-  /** When the next round is due. `isHurried` treats all updates as fresh. */
+  /** When the next round is due, or Infinity if nothing is queued. `isHurried` treats all updates as fresh. */
   nextAt(isHurried: boolean): number {
+    // The queues of membership updates (`gossip`) and of application messages (`spreads`).
     const { gossip, spreads } = this.#parts;
     if (gossip.size + spreads.size === 0) return Number.POSITIVE_INFINITY;
     return isHurried || gossip.hasFresh || spreads.hasFresh ? this.#freshAt : this.#lateAt;

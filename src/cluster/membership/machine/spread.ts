@@ -23,6 +23,10 @@ export class Spread {
   readonly #parts: SwimParts;
   readonly #outbox: Outbox;
   readonly #onMessage: (message: GossipMessage) => void;
+  /**
+   * Keyed by the origin's name and epoch. The epoch identifies one run of a node, so a restarted node numbers its
+   * messages anew.
+   */
   readonly #origins = new Map<string, { readonly window: ReplayWindow; heardAt: MonotonicMs }>();
   /** Number of the last message that this node originated. */
   #number = 0;
@@ -40,6 +44,7 @@ export class Spread {
     checkSize(topic, bytes);
     const { spreads, self } = this.#parts;
     if (spreads.size >= spreadsMax) throw new ClusterError('overloaded', `${spreads.size} messages wait to be spread`);
+    // `self.life` describes the current run of this node.
     const { name, epoch } = self.life;
     this.#number += 1;
     this.#enqueue({ kind: 'spread', name, epoch, number: this.#number, topic, bytes });
@@ -72,6 +77,7 @@ export class Spread {
     if (!origin.window.isFresh(number)) return;
     origin.heardAt = now;
     origin.window.accept(number);
+    // Forwarding has a higher queue limit than sending, so that this node's own messages cannot fill the queue.
     if (spreads.size < spreadsMax * 4) this.#enqueue(message);
     else counts['drop-spread-full'] += 1;
     this.#onMessage({ from: { name, epoch }, topic, bytes: bytes.slice(), direct: false });
@@ -95,6 +101,7 @@ export class Spread {
     this.#parts.spreads.add(this.#subject, partToBytes(message));
   }
 
+  /** Returns `undefined` if the origin is new and the table has no room for it. */
   #originOf(now: MonotonicMs, key: string): { readonly window: ReplayWindow; heardAt: MonotonicMs } | undefined {
     const known = this.#origins.get(key);
     if (known !== undefined) return known;

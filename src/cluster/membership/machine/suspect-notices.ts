@@ -5,7 +5,10 @@ import type { SwimOptions } from './swim-options.js';
 /** The notices that are still to be sent for one suspicion. */
 interface Schedule {
   left: number;
-  /** Relative to the start of the suspicion, so that moving the start, as after a stall, moves the notices too. */
+  /**
+   * When the next notice is due. It is relative to the start of the suspicion, so that moving the start, as after a
+   * stall of the event loop, moves the notices too.
+   */
   nextAfterMs: number;
 }
 
@@ -21,9 +24,11 @@ export class SuspectNotices {
   readonly #isEnabled: boolean;
   readonly #suspicions: Suspicions;
   readonly #schedules = new Map<Suspicion, Schedule>();
+  /** All suspicions that ever got a schedule, including those whose notices have all been sent. */
   readonly #scheduled = new WeakSet<Suspicion>();
 
   constructor(options: SwimOptions, suspicions: Suspicions) {
+    // The option `buddy` enables notifying suspects, and `dogpile` enables repeating the notice.
     this.#isEnabled = options.dogpile && options.buddy;
     this.#suspicions = suspicions;
   }

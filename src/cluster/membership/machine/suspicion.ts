@@ -14,14 +14,15 @@ export interface SuspicionTimes {
 }
 
 /**
- * Lifeguard's dynamic suspicion (section IV-B): min = alpha * max(1, log10 n) * period, max = beta * min. Two
- * differences: `suspicionMinMs` is a lower limit for every n, and the number of confirmations does not depend on
- * alpha. If fewer other members could confirm than `suspicionConfirmations`, all of them are enough; if there are
- * none, the suspicion lasts `minMs`.
+ * Computes the timeouts for a cluster of n `members`, as in section IV-B of Lifeguard, a paper that extends SWIM: min =
+ * alpha * max(1, log10 n) * period, max = beta * min. Unlike in the paper, `suspicionMinMs` is a lower limit for every
+ * n, and the number of confirmations does not depend on alpha. If fewer other members could confirm than
+ * `suspicionConfirmations`, all of them are enough; if there are none, the suspicion lasts `minMs`.
  */
 export function suspicionTimes(options: SwimOptions, members: number): SuspicionTimes {
   const scale = Math.max(1, Math.log10(Math.max(1, members)));
   const minMs = Math.max(options.suspicionMinMs, options.suspicionAlpha * scale * options.probePeriodMs);
+  // Neither the suspect nor the first accuser can confirm.
   const confirmations = Math.max(0, Math.min(options.suspicionConfirmations, members - 2));
   return { minMs, maxMs: minMs * options.suspicionBeta, confirmations };
 }
@@ -37,6 +38,9 @@ export function suspicionMs(times: SuspicionTimes, confirmed: number): number {
 export interface Suspicion {
   /** The suspect's index in the member table. */
   readonly slot: number;
+  /**
+   * The suspect's update counter at the time of the accusation. It refutes the suspicion by announcing a higher one.
+   */
   readonly incarnation: number;
   times: SuspicionTimes;
   /** Start of the suspicion. Stalls and extensions move it forward together with `dueAt`. */
@@ -46,7 +50,7 @@ export interface Suspicion {
   readonly accusers: string[];
   /** Names of the members that saw the suspect's machine refuse a connection, at most two. */
   readonly refusers: string[];
-  /** Number of refusers that shortens the timeout to `suspicionRefusedMs`: two, or one in a cluster of two. */
+  /** Number of `refusers` that shortens the timeout to `suspicionRefusedMs`: two, or one in a cluster of two. */
   readonly refusersNeeded: number;
   /** Name of a member that has already declared the suspect failed. */
   remover: string | undefined;
@@ -139,9 +143,9 @@ export class Suspicions {
   }
 
   /**
-   * If this node saw a refused connection, counts another member's `failed` verdict as the second refusal. That
-   * member's own report of a refusal may never arrive: it goes to only some members, which may be dead too, and is then
-   * replaced by the verdict in its gossip queue.
+   * If this node saw the suspect refuse a connection, counts the member that declared the suspect failed (`remover`) as
+   * a second witness of a refusal. That member's own report of a refusal may never arrive: it is gossiped to only a few
+   * members, which may be dead too, before the failure report replaces it in the gossip queue.
    */
   countRemover(suspicion: Suspicion, self: string): void {
     const { remover, refusers } = suspicion;
@@ -207,6 +211,7 @@ export class Suspicions {
     this.#nextAt = this.#earliestDueAt();
   }
 
+  /** Shortens the deadline according to the accusers and refusals so far. It never extends it. */
   #recompute(suspicion: Suspicion): void {
     const { times, accusers } = suspicion;
     let lengthMs = suspicionMs(times, Math.min(times.confirmations, Math.max(0, accusers.length - 1)));
@@ -237,6 +242,6 @@ function postpone(suspicion: Suspicion, byMs: number): void {
 const noSuspicions: readonly Suspicion[] = [];
 /**
  * Limit for the extensions of a suspicion, as a multiple of its minimum timeout. That gives 34 s with the defaults, a
- * little more than the longest block in Lifeguard's experiments.
+ * little more than the longest time for which nodes are blocked in the experiments of the Lifeguard paper.
  */
 const extensionMax = 8;

@@ -39,8 +39,8 @@ export interface SwimSetup {
   /** Storage of member names and generations, which the nodes of a simulation can share. @defaultValue a new one */
   readonly catalogue?: MemberCatalogue;
   /**
-   * Members known from the start, including this node as `identity` describes it, in the same catalogue. For
-   * simulations of a settled cluster.
+   * Members known from the start, for simulations of a cluster that has already formed. The table must use `catalogue`,
+   * and include this node as `identity` describes it.
    */
   readonly known?: MemberTable;
   /** Encrypts and decrypts datagrams. If undefined, they are sent unencrypted. */
@@ -54,8 +54,9 @@ export interface SwimSetup {
   readonly heard?: (message: GossipMessage) => void;
 }
 
-/** The components of one SWIM state machine. */
+/** The components of one state machine for SWIM, the gossip protocol of membership. `SwimMachine` calls them. */
 export interface SwimEngine {
+  /** State that all components share. */
   readonly parts: SwimParts;
   readonly outbox: Outbox;
   readonly facts: MemberStates;
@@ -77,12 +78,16 @@ export interface SwimEngine {
 export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const parts = buildParts(now, setup);
   let seq = setup.random.below(0x1000_0000);
+  // All components draw the sequence numbers of their pings from one counter, so an ack matches only one ping.
   const start = { now, drawSeq: () => (seq += 1) };
   const outbox = new Outbox(parts);
   const reconnect = new Reconnect(parts, now);
-  // `MemberStates` needs the joiner and the metadata, which need `MemberStates` in their constructors.
+  // `MemberStates` needs the joiner and the metadata, which need `MemberStates` in their constructors. So its callbacks
+  // reach them through this object, which is filled in below.
   const later: { joiner?: Joiner; metadata?: Metadata } = {};
   const restartCheck = new RestartCheck(parts, outbox, start.drawSeq);
+  // A slot is a member's index in the member table, and a generation is one run of a member. `self.life` is this node's
+  // own generation.
   const owner: MemberStatesOwner = {
     onLaterOwnGeneration: (at, generation, out) => later.joiner?.onLaterOwnGeneration(at, generation, out),
     isUnconfirmed: (at, slot, record, out) => restartCheck.isUnconfirmed(at, slot, record, out),
@@ -148,6 +153,8 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
   const table = new MemberTable(setup.catalogue ?? new MemberCatalogue());
   if (setup.known === undefined) table.put(self.life, self.incarnation);
   else table.copyFrom(setup.known);
+  // An update is fresh, and is gossiped at the fast rate, for this fraction (`share`) of its transmissions, but for no
+  // fewer than `least` of them.
   const freshness = { share: options.freshShare, least: options.gossipFanout * freshRounds };
   const suspicions = new Suspicions(options);
   return {

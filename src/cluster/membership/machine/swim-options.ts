@@ -10,9 +10,9 @@ import { ClusterError } from '../../../base/errors.js';
 export const defaultLabel = 'scalebus';
 
 /**
- * All parameters of the protocol. The defaults fit one data centre (`lan`); `swim-profiles.ts` derives the others. Each
- * addition of Lifeguard (Dadgar, Phillips, Currey, 2018) and of ours has a switch, so that the configurations of the
- * papers can be measured.
+ * All parameters of the protocol. The defaults fit one data centre (`lan`); `swim-profiles.ts` derives the others.
+ * Lifeguard (Dadgar, Phillips, Currey, 2018) extends SWIM to reduce false failure reports. Each of its additions, and
+ * of ours, has a switch, so that the configurations of the papers can be measured.
  */
 export interface SwimOptions {
   /**
@@ -53,7 +53,8 @@ export interface SwimOptions {
    */
   readonly nackShare: number;
   /**
-   * Also pings over a stream when a datagram gets no response. Costs one connection per missed ping. @defaultValue true
+   * Also pings over TCP when a datagram gets no response. Costs one connection per missed ping.
+   * @defaultValue true
    */
   readonly streamPing: boolean;
 
@@ -81,12 +82,15 @@ export interface SwimOptions {
   readonly suspicionRefusedMs: number;
 
   /**
-   * Highest local health score (Lifeguard's S). A node with score s waits s + 1 times as long before it suspects
-   * others. 0 switches this off.
+   * Highest local health score (Lifeguard's S). The score rises with signs that this node itself is slow or cut off,
+   * and a node with score s waits s + 1 times as long before it suspects others. 0 switches this off.
    * @defaultValue 8
    */
   readonly healthMax: number;
-  /** Multiplies probe period and timeout by the local health score plus one (LHA-Probe). @defaultValue true */
+  /**
+   * Multiplies probe period and timeout by the local health score plus one (Lifeguard's local-health-aware probe).
+   * @defaultValue true
+   */
   readonly healthScalesProbes: boolean;
   /**
    * Also keeps the longer period after an acknowledged probe (the paper's rule). False returns to the normal period
@@ -118,8 +122,8 @@ export interface SwimOptions {
    */
   readonly dogpile: boolean;
   /**
-   * Expected number of nodes that probe a new suspect early (`dogpile`). More bring no further confirmations. @defaultValue
-   * 16
+   * Expected number of nodes that probe a new suspect early (`dogpile`). More bring no further confirmations.
+   * @defaultValue 16
    */
   readonly dogpileNodes: number;
   /**
@@ -134,7 +138,10 @@ export interface SwimOptions {
    * @defaultValue true
    */
   readonly proveClaims: boolean;
-  /** Uses the longest suspicion for ten minutes after a member returned from a wrong verdict. @defaultValue true */
+  /**
+   * Gives a member the longest suspicion for ten minutes after it was declared failed by mistake and came back.
+   * @defaultValue true
+   */
   readonly patientAfterReturn: boolean;
   /**
    * Limit for the suspicion of `patientAfterReturn`, once others have confirmed it. A member that is away for longer is
@@ -160,17 +167,17 @@ export interface SwimOptions {
    */
   readonly retransmitFactor: number;
   /**
-   * `retransmitFactor` for an update that only confirms an open suspicion: it shortens what all members already know.
-   * Values above `retransmitFactor` have no effect. A higher value costs messages, a lower one removes members later
-   * in large clusters.
+   * Replaces `retransmitFactor` for an update that only confirms an open suspicion. It needs fewer transmissions,
+   * because the members already know of the suspicion. Values above `retransmitFactor` have no effect. A higher value
+   * costs messages, a lower one removes members later in large clusters.
    * @defaultValue 2
    */
   readonly confirmationFactor: number;
   /**
-   * Share of its transmissions for which an update counts as fresh, but at least two rounds. Only a fresh update starts a
-   * round each `gossipPeriodMs`; later transmissions travel with probes and with one round per `probePeriodMs`. A
-   * higher value costs messages that reach almost only members that already know; a lower one slows updates down where
-   * datagrams are lost. 1 treats all transmissions alike.
+   * Fraction of an update's transmissions during which it counts as fresh. It is fresh for at least two rounds. Only a
+   * fresh update starts a round each `gossipPeriodMs`; later transmissions travel with probes and with one round per
+   * `probePeriodMs`. A higher value costs messages, mostly to members that already have the update; a lower one slows
+   * updates down where datagrams are lost. 1 treats all transmissions alike.
    * @defaultValue 0.5
    */
   readonly freshShare: number;
@@ -197,7 +204,8 @@ export interface SwimOptions {
   /** Addresses of lost members that are still tried after their tombstones were removed. @defaultValue 64 */
   readonly reconnectMax: number;
   /**
-   * Members, including this node and the lost ones. Updates about further members are dropped and counted.
+   * Maximum number of members, including this node and the lost ones. Updates about further members are dropped and
+   * counted.
    * @defaultValue 20000
    */
   readonly membersMax: number;

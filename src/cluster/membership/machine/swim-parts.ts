@@ -23,14 +23,17 @@ export interface SwimParts {
   readonly gossip: Dissemination;
   /** Queue of application messages. They get the space in a datagram that membership updates leave free. */
   readonly spreads: Dissemination;
+  /** This node's estimate of its own reliability, which scales its probe timeouts. */
   readonly health: LocalHealth;
   readonly suspicions: Suspicions;
+  /** Schedules the messages that inform a suspect that it is suspected. */
   readonly suspectNotices: SuspectNotices;
   readonly workQueue: WorkQueue;
   readonly contactCheck: ContactCheck;
   readonly peerLags: PeerLags;
+  /** Members that were recently declared failed by mistake. */
   readonly wrongVerdicts: WrongVerdicts;
-  /** Epochs of members that the table has forgotten. */
+  /** The last epoch (the number of a node's run) of members that the table has forgotten. */
   readonly lastEpochs: LastEpochs;
   readonly counts: SwimCounts;
   /** Encrypts and decrypts datagrams. `undefined` in a cluster without a key. */
@@ -85,7 +88,10 @@ export class ContactCheck {
   #lastReceivedAt: MonotonicMs;
   /** Number of consecutive probes during which no datagram arrived. */
   #unansweredProbes = 0;
-  /** When `recordDatagram` last reported a silence, by which the caller extends the suspicions. */
+  /**
+   * When `recordDatagram` last reported a silence. Its caller compensates for a silence by extending the deadlines of
+   * all suspicions.
+   */
   #compensatedAt: MonotonicMs;
 
   constructor(now: MonotonicMs) {

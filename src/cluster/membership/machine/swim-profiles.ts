@@ -5,13 +5,13 @@
 import type { SwimOptions } from './swim-options.js';
 
 /**
- * Limit for the suspicion of a member that was recently removed by mistake. Together with detection and failover, it
- * stays within 10 s.
+ * A member that was recently removed by mistake gets a longer suspicion, which this value limits. Together with
+ * detection and failover, it stays within 10 s.
  */
 const patientMaxMs = 5500;
 /**
- * Largest cluster that gets the `patientMaxMs` limit. In a larger one, a flapping member costs more than a delayed
- * failover.
+ * Largest cluster that gets the `patientMaxMs` limit. In a larger one, repeatedly removing and adding an unstable
+ * member costs more than a delayed failover.
  */
 const impatientNodesMax = 200;
 

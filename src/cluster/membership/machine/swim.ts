@@ -50,7 +50,7 @@ export class SwimMachine {
   readonly #picked: number[] = [];
   readonly #gossipOrder: GossipOrder;
   readonly #rounds: GossipRounds;
-  /** When expired tombstones are next removed. */
+  /** When expired tombstones (entries of members that failed or left) are next removed. */
   #sweepAt: MonotonicMs;
 
   constructor(now: MonotonicMs, setup: SwimSetup) {
@@ -83,6 +83,7 @@ export class SwimMachine {
 
   /** Time of the next `tick`. Calling `tick` earlier does no harm. */
   get nextAt(): number {
+    // `facts` holds the state of each member (`MemberStates`), and `newLifeCheck` verifies reported restarts.
     const { parts, prober, relay, joiner, facts, newLifeCheck, metadata, antiEntropy, reconnect } = this.#engine;
     if (this.phase === 'joining') return joiner.nextAt;
     if (!this.#isRunning) return Number.POSITIVE_INFINITY;
@@ -160,6 +161,7 @@ export class SwimMachine {
     parts.suspicions.slip(stallMs, parts.contactCheck.stalled(now, stallMs));
     if (stallMs <= parts.options.probePeriodMs) return;
     parts.health.change(1);
+    // No accusation is known, so 0 is passed as the incarnation to override.
     if (this.phase === 'up') facts.refute(0);
   }
 
@@ -177,16 +179,19 @@ export class SwimMachine {
     const slot = parts.table.findSlot(evidence.node.name);
     if (this.phase !== 'up' || slot < 0 || parts.table.generationOf(slot).epoch !== evidence.node.epoch) return;
     if (evidence.node.name === parts.self.life.name || !parts.table.isLive(slot)) return;
+    // `heard`: the link received traffic from the member `agoMs` ago.
     if (evidence.kind === 'heard') {
       prober.onTraffic(slot, now - (evidence.agoMs ?? 0));
       return;
     }
     if (evidence.kind === 'silent') {
-      // Other links respond, so missing datagrams do not mean that this node's own network is down.
+      // This link is silent while other links respond, so this node's own network works. That ends the suspicions that
+      // it kept private because it received no datagrams.
       this.#engine.privateSuspicions.endAll(out);
       facts.accuseSilent(now, slot, out);
       return;
     }
+    // The link was closed or refused, so probe the member right away.
     parts.workQueue.queueProbe(slot);
     prober.hurry(now);
     if (evidence.kind === 'refused') this.#accuseRefusing(now, slot, out);
@@ -238,6 +243,7 @@ export class SwimMachine {
     if (this.#hasLeft) joiner.enter('left', undefined, out);
   }
 
+  /** Adds the digest of a replicated table to all acks, so that other nodes notice a missed update. */
   attachDigest(name: string, source: DigestSource): Unlisten {
     return this.#engine.digests.attach(name, source);
   }
@@ -269,6 +275,7 @@ export class SwimMachine {
     return this.phase === 'up' || this.phase === 'leaving';
   }
 
+  /** True once the `left` announcement is no longer in the gossip queue, or there is nobody to notify. */
   get #hasLeft(): boolean {
     const { parts } = this.#engine;
     return parts.table.liveCount <= 1 || !parts.gossip.has(parts.table.findSlot(parts.self.life.name));

@@ -12,9 +12,13 @@ import type { NumberedDigest } from './messages.js';
  * acks of gossip probes, and passes those of other nodes to the tables.
  */
 export class TableDigests {
+  /** By `tableNumber`, the 16-bit hash of the name that identifies a table on the wire. */
   readonly #sources = new Map<number, { readonly name: string; readonly source: DigestSource }>();
 
-  /** Throws `invalid-options` for more than 16 tables, a repeated name, or a name whose number is taken. */
+  /**
+   * Registers a table. `source.own` returns its local digest, and `source.heard` receives those of other nodes. Throws
+   * `invalid-options` for more than 16 tables, a repeated name, or a name whose hash collides with that of another.
+   */
   attach(name: string, source: DigestSource): Unlisten {
     const number = tableNumber(name);
     const other = this.#sources.get(number);

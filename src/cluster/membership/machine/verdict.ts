@@ -8,12 +8,11 @@ import { deafMembersMin, type SwimParts } from './swim-parts.js';
 import type { Suspicion } from './suspicion.js';
 
 /**
- * Decides whether to accept another node's report that a suspect has failed. The local suspicion must be near its
- * minimum timeout, or near `suspicionRefusedMs` if that is shorter and there are enough refusers. In a cluster of four
- * or more, this node's own probe must also have failed, or two members must agree.
+ * Decides whether to accept another node's report that a suspect has failed. Two conditions must hold:
  *
- * *Refusers* are members that saw the suspect's machine refuse a connection, which suggests that its process is gone
- * and not just slow. Two are enough, or one in a cluster of two.
+ * - The local suspicion has lasted nearly its minimum timeout. If enough members (`refusers`) saw the suspect's machine
+ *   refuse a connection, which suggests that its process is gone, `suspicionRefusedMs` applies if it is shorter.
+ * - In a cluster of four or more, this node's own probe has failed too (`own`), or two members accuse the suspect.
  */
 export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, table }: SwimParts): boolean {
   const waitedMs = now - suspicion.startedAt;
@@ -34,6 +33,7 @@ export function isExtended(
   suspicion: Suspicion,
   { options, contactCheck, table }: SwimParts,
 ): boolean {
+  // `holdWhenDeaf` enables the extension, for clusters of at least `deafMembersMin` members.
   if (!options.holdWhenDeaf || table.liveCount < deafMembersMin || suspicion.refusers.length > 0) return false;
   if (!contactCheck.isSilent(now, options.probePeriodMs)) return false;
   return suspicion.extendedMs + contactCheck.silentMs(now) < suspicion.extendableMs;

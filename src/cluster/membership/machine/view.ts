@@ -2,7 +2,11 @@ import type { Member } from '../api.js';
 import type { MemberStates } from './member-states.js';
 import type { SwimParts } from './swim-parts.js';
 
-/** Read-only view of the SWIM state machine, for its driver. */
+/**
+ * Read-only view of the SWIM gossip state machine, for its driver. A slot is a member's index in the member table, or
+ * -1 if the name is unknown. A generation is one run of a member, numbered by its epoch, and `self.life` is this node's
+ * own.
+ */
 export class SwimView {
   readonly #parts: SwimParts;
   readonly #memberStates: MemberStates;
@@ -77,7 +81,7 @@ export class SwimView {
     return this.#parts.table.hash;
   }
 
-  /** Lifeguard's local health: 0 is healthy. */
+  /** This node's estimate of its own reliability: 0 is healthy, and higher is worse. */
   get healthScore(): number {
     return this.#parts.health.score;
   }

@@ -1,11 +1,12 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
 /**
- * Tracks members that returned without a restart after they had been declared failed, by slot (their index in the
- * member table). That verdict was wrong, so for ten minutes a suspicion of such a member has the maximum length, up to
- * `patientMaxMs`. A member that is repeatedly partitioned for less than that is then removed once instead of each time.
- * The cost: if it really fails soon after its return, it is removed later. It still becomes suspect as early as any
- * other member.
+ * Tracks members that were declared failed by mistake, which shows when they return without a restart. For the next ten
+ * minutes, such a member gets the longest suspicion timeout, up to the option `patientMaxMs`. A member that is
+ * repeatedly partitioned for less than that is then removed once instead of each time. The cost: if it really fails
+ * soon after its return, it is removed later. It still becomes suspect as early as any other member.
+ *
+ * A slot is the member's index in the member table.
  */
 export class WrongVerdicts {
   readonly #at = new Map<number, MonotonicMs>();
@@ -30,7 +31,7 @@ export class WrongVerdicts {
 }
 
 /**
- * How long a wrong verdict is remembered. This is the length of the experiments in the Rapid paper, in which nodes are
- * partitioned every 40 seconds.
+ * How long a mistake is remembered. This is the length of the experiments in the paper on the Rapid membership
+ * protocol, in which nodes are partitioned every 40 seconds.
  */
 const recentMs = 600_000;

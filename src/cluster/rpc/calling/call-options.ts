@@ -1,3 +1,8 @@
+/**
+ * Validates the arguments and options with which a program creates RPC clients and makes calls. The `find…Error`
+ * functions return the error, and the `check…` functions throw it.
+ */
+
 import { type ClusterError, readField } from '../../../base/errors.js';
 import { waitMaxMs } from '../../../base/limits.js';
 import {
@@ -48,6 +53,7 @@ export function findIdempotencyKeyError(
   method: { readonly service: string; readonly kind: MethodKind },
 ): ClusterError | undefined {
   if (key === undefined) return undefined;
+  // Only request-response methods (the kind `call`) of the program's own services keep responses for repeated calls.
   if (method.kind !== 'call' || isSystemService(method.service)) {
     return optionError('idempotencyKey', 'give it only to a method of the kind call, in a service of your own', key);
   }
@@ -67,7 +73,10 @@ export function withKeyHeader(options: CallOptions): CallOptions {
   return { ...options, headers: others };
 }
 
-/** Like `findCallOptionsError`, for streams and channels, which also have the option `credit`. */
+/**
+ * Like `findCallOptionsError`, for streams and channels, which also have the option `credit`: the number of items that
+ * the handler may send ahead of the reader.
+ */
 export function findStreamOptionsError(options: StreamOptions): ClusterError | undefined {
   const optionsError = findCallOptionsError(options, streamNames);
   if (optionsError !== undefined) return optionsError;

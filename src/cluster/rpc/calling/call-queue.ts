@@ -3,7 +3,10 @@ import type { ClusterError } from '../../../base/errors.js';
 import type { TimerWheel, WheelEntry } from '../../../base/time/timer-wheel.js';
 import type { Live, LiveList } from '../../../base/collections/live-list.js';
 
-/** Outgoing work that is abandoned when the node stops: a `CallQueue`, or one streaming call. */
+/**
+ * Outgoing work that is abandoned when the node stops: a `CallQueue`, or one streaming call. `Live` adds the pointers
+ * of the linked list (`LiveList`) in which the node keeps all such work.
+ */
 export interface ActiveCall extends Live<ActiveCall> {
   /** Number of calls that this entry stands for. */
   readonly callCount: number;
@@ -23,12 +26,15 @@ export interface QueuedCall {
 }
 
 /**
- * A linked list of calls with the same timeout, in the order in which they began, so that the first has the earliest
- * deadline. Only the queue, not each call, is in the timer wheel and the list of active calls, which makes small calls
- * cheaper. A call that extends its deadline keeps its position: the calls behind it began later, and extend theirs in
- * the same way.
+ * Enforces the deadlines of outgoing RPC calls. It is a linked list of calls with the same timeout, in the order in
+ * which they began, so that the first has the earliest deadline. Only the queue, not each call, is in the timer wheel
+ * and the list of active calls, which makes small calls cheaper.
+ *
+ * A call may extend its deadline in `onDeadline`, if it began with a stale cached time. It keeps its position, because
+ * the calls behind it began later, and extend theirs in the same way.
  */
 export class CallQueue implements WheelEntry, ActiveCall {
+  /** The `wheel…` fields are managed by `TimerWheel`, and the `live…` fields and `isLive` by `LiveList`. */
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
   wheelSlot = -1;

@@ -18,11 +18,12 @@ export function rejectAtCaller(method: ClientMethod, error: ClusterError): Promi
 }
 
 /**
- * Rejects with `error`, whose stack then names `place` and the functions that await the call. V8 finds those by following the promises that
- * wait for this one, so a call that succeeds records nothing.
+ * Rejects with `error`, whose stack then names `place` and the functions that await the call. V8 finds those functions
+ * by following the promises that wait for this one, so no stack has to be captured when a call begins.
  */
 export async function rejectAt(place: string, error: ClusterError): Promise<never> {
-  // Wait two microtasks. Between them, the promise of the call starts to follow this one.
+  // The promise of the call is resolved with this function's promise, and subscribes to it only one microtask later.
+  // Wait for that, or V8 would find no awaiting functions.
   await Promise.resolve();
   await Promise.resolve();
   const { stack } = new Error('the awaiting functions');

@@ -40,16 +40,20 @@ export interface CallingContext {
   readonly clock: Clock;
   /** Cached clock for hot paths. */
   readonly turn: TurnClock;
+  /** Tracks the served call and the request context of the running code. */
   readonly scope: CallScope;
+  /** Set only on a node with context propagation. */
   readonly contexts?: NodeContexts | undefined;
   readonly deadlines: TimerWheel;
   /** Serves the calls whose chosen instance is on this node. */
   readonly server: RpcServer;
+  /** Provides the codec for the values on each link (the connection to one peer). */
   readonly values: LinkValues;
   readonly routes: CallRoutes;
   /** Unfinished calls, which are abandoned when the node stops. */
   readonly active: LiveList<ActiveCall>;
   readonly counters: CallCounters;
+  /** Identifies this node in the errors that it sends. */
   readonly origin: ErrorOrigin;
   /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
   readonly findServerEnd?: (() => ServerEnd | undefined) | undefined;
@@ -71,10 +75,12 @@ export interface ClientMethod {
   readonly idempotent: boolean;
   /** The method's codec between nodes. `CallingContext.values` provides the variant for the chosen link. */
   readonly codec: Codec;
+  /** The instances of the service that can be called. */
   readonly pool: TargetPool;
   /** Checks the values of calls that this node serves itself. */
   readonly local: LocalCheck;
   readonly retry: RetryPolicy;
+  /** The load balancing strategy. */
   readonly select: Select;
   readonly timeoutMs: number;
   /** Precomputed plan for a call that has no options and is not made inside a handler. */
@@ -104,6 +110,7 @@ export interface CallPlan {
  * call cannot begin.
  */
 export function planCall(method: ClientMethod, options: CallOptions, defaultMs: number): CallPlan | ClusterError {
+  // A call that is only forwarded on behalf of someone else inherits nothing from the running code.
   if (options[passedOn] === true) return planWithOuter(method, options, defaultMs, undefined);
   const { scope, contexts } = method.shared;
   if (contexts !== undefined && !isSystemService(method.service)) {
@@ -138,12 +145,14 @@ export function planRead(
   const readerDepth = method.shared.scope.outerOf(method.service)?.depth ?? 0;
   const { contexts, scope } = method.shared;
   const planHere = (): CallPlan | ClusterError => planCall(method, limited, Infinity);
-  // A program reads in a detached context so that the stream outlives the deadline and the cancellation of the caller.
+  // A detached context does not inherit the outer deadline and cancellation; `detachedAt` is set inside one. If only
+  // the reader is detached, the program wants the stream to outlive its caller, so the call is planned detached too.
   const isDetached = scope.context?.detachedAt !== undefined && caller.context?.detachedAt === undefined;
   const plan = caller.enter(() => (isDetached && contexts ? contexts.run({ detached: true }, planHere) : planHere()));
   return plan instanceof ClusterError || plan.depth > readerDepth ? plan : { ...plan, depth: readerDepth + 1 };
 }
 
+/** Adds the reader's deadline and cancellation to the options, unless the reader is in the caller's own context. */
 function withReaderLimits({ shared, service }: ClientMethod, options: CallOptions, caller: StreamCaller): CallOptions {
   const { context } = shared.scope;
   if (context !== undefined && context === caller.context) return options;
@@ -200,6 +209,7 @@ function planWithOuter(
   return { options, timeoutMs, depth: (outer?.depth ?? 0) + 1, headers, queue, abort };
 }
 
+/** Fast path for a call that inherits nothing: reuses the method's precomputed plan, or its cached queue. */
 function planPlainCall(method: ClientMethod, options: CallOptions): CallPlan {
   const { plain } = method;
   if (options === plain.options) return plain;

@@ -24,7 +24,10 @@ import type {
 import { StreamCall } from './stream-call.js';
 import { UnaryCall } from './unary-call.js';
 
-/** The default of `credit`: some kilobytes of small items, and enough to send them without a pause. */
+/**
+ * The default of `credit`, the number of items that a handler may send ahead of the reader. It amounts to some
+ * kilobytes of small items, and is enough to send them without a pause.
+ */
 export const streamCreditDefault = 64;
 
 /** Builds a client: an object with a function for each method of the contract. */
@@ -64,7 +67,7 @@ export function callOnce(method: ClientMethod, input: unknown, options: CallOpti
 
 /**
  * Creates a stream or channel call, which begins when a program reads it. It has a deadline only if one is given or
- * inherited. Throws `invalid-options`. The call takes ownership of a channel's source.
+ * inherited. Throws `invalid-options`. The input of a channel is a source of items, which the call closes when it ends.
  */
 export function callMany(method: ClientMethod, input: unknown, options: StreamOptions): RpcStream<unknown> {
   const caller = captureCaller(method.shared, method.service);
@@ -119,7 +122,7 @@ function intercept(
  */
 function owningSource<T>(source: unknown, create: () => T): T {
   listenForErrors(source, () => {
-    // Ignored here: the pump gets the error again when it reads the source.
+    // Ignored here: the call gets the error again when it reads the source.
   });
   try {
     return create();

@@ -27,6 +27,7 @@ export function findForwarder(
 ): ServedMethod | undefined {
   const isElsewhere = clients
     .instances(service)
+    // An empty `instanceId` means any instance.
     .some(({ node, id }) => node !== clients.selfName && (instanceId === '' || id === instanceId));
   if (!isElsewhere || isSystemService(service)) return undefined;
   const method = clients.findByName(service, name);
@@ -43,6 +44,7 @@ export function findForwarder(
     });
     if (!hasItems) return callOnce(method, input, options);
     const items = createStream(method, input, options, captureCaller(method.shared, service));
+    // The header names the authenticated client, whose memory limit applies to the buffered items.
     const owner = headers[userHeader];
     return owner === undefined ? items : readHeld(items, usage?.holdItems({ owner, quotas: noQuotas }));
   };
@@ -64,6 +66,7 @@ export function findForwarder(
   };
 }
 
+/** Reads the items, and counts the buffered ones against the client's memory in `held`. */
 async function* readHeld(items: ItemStream<unknown>, held: HeldItems | undefined): AsyncIterable<unknown> {
   try {
     yield* held === undefined ? items : items.readHeld(held);

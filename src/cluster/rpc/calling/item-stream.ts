@@ -99,6 +99,7 @@ export class ItemStream<T> implements RpcStream<T> {
         item: (value) => {
           subscriber.next(value);
           taken += 1;
+          // Return credit in batches of half the window, so that one message covers several items.
           if (taken * 2 < this.#credit) return;
           call?.request(taken);
           taken = 0;
@@ -146,6 +147,7 @@ class Drain<T> implements ItemReceiver<T> {
     if (this.#working === 0) this.#resolve();
   }
 
+  /** `reject`, if given, returns a promise that rejects with `error` and adds the awaiting functions to its stack. */
   failed(error: unknown, reject?: () => Promise<never>): void {
     if (this.#failed) return;
     this.#failed = true;

@@ -23,6 +23,8 @@ export class LinkRoutes implements CallRoutes {
   write(target: Target, link: Link, method: ClientMethod, given: CallHead): Uint8Array {
     const head = given.headers === undefined ? given : { ...given, headers: headersFor(link, given.headers) };
     const route = target.route?.link === link ? target.route : this.#findRoute(target, link, method);
+    // `known`: the peer has responded on this route. The metadata of a plain call (not nested, no headers) is cached in
+    // `route.plain`, for later calls with the same remaining time.
     const isPlain = route.known && head.depth <= 1 && head.headers === undefined;
     const named = { service: method.service, instanceId: target.instanceId, method: method.name };
     const define = route.known && route.number > 0 ? undefined : named;
@@ -43,6 +45,7 @@ export class LinkRoutes implements CallRoutes {
     if (route === undefined) {
       // The receiver does not remember route number 0, so each call on such a route defines it again.
       const number = routes.size >= routesMax ? 0 : routes.size + 1;
+      // -1 matches no remaining time, since nothing is cached yet.
       route = { link, number, known: false, plainRemainingMs: -1, plain: undefined };
       if (number > 0) routes.set(key, route);
     }

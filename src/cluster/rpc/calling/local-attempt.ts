@@ -13,7 +13,7 @@ import type { ResponsePort, ServedCall } from '../serving/served-call.js';
 export class LocalAttempt implements StreamAttempt {
   /** The handler's side of the attempt. */
   readonly port: LocalPort;
-  /** Set once, right after the call was begun. */
+  /** The handler's call. Set once, right after it was begun. */
   served: ServedCall | undefined;
   readonly #check: LocalCheck;
 
@@ -34,6 +34,7 @@ export class LocalAttempt implements StreamAttempt {
 
   next(value: unknown): void {
     if (this.port.ended) return;
+    // `passItem` returns the value itself, unless the option `checkValues` makes it behave as if it had been sent.
     const item = this.#check.passItem(value);
     this.port.inputCredit -= 1;
     this.served?.receive(item);
@@ -98,9 +99,11 @@ export class LocalPort implements ResponsePort {
     this.#listener.ended();
   }
 
+  /** `ran` is false if the handler was never entered. */
   fail(error: ClusterError, ran: boolean): void {
     if (this.ended) return;
     this.ended = true;
+    // Encode and decode the error as for a connection, so that it looks the same wherever the handler ran.
     const seen = readError(writeError(error, ran, this.#origin), this.#origin.node);
     this.#listener.failed({ error: seen, notExecuted: !ran, peerFailed: false });
   }

@@ -63,6 +63,7 @@ export class LocalCheck {
       const text = 'a call inside this node has a value that other nodes cannot get; use plain data';
       return this.#logger.warn(text, { method: this.#name, part, why });
     }
+    // The value can be encoded, but instances of unregistered classes would arrive as plain objects.
     const dataError = findDataError(value, (one) => findClassOf(one)?.encode(one) ?? one);
     if (dataError === undefined) return;
     const text =

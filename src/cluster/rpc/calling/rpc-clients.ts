@@ -49,6 +49,7 @@ export interface RpcClientsDeps {
 export class RpcClients implements PoolContext {
   readonly selfName: string;
   readonly shared: CallingContext;
+  /** Why this node has stopped. `undefined` while it runs. */
   stopReason: string | undefined;
   isLeaving = false;
   revision = 0;
@@ -83,6 +84,10 @@ export class RpcClients implements PoolContext {
     return buildClient<Methods>(this.#methodsOf(contract, options), this.#options.clientInterceptors);
   }
 
+  /**
+   * Updates the link and the suspect status of a remote instance. Both apply only if their epoch matches, which means
+   * that they belong to the same run of the node as the instance.
+   */
   refresh(target: Target): void {
     const { node, epoch } = target.instance;
     const link = this.#deps.links.findLink(node);
@@ -184,6 +189,7 @@ export class RpcClients implements PoolContext {
   #compare(expected: ServiceDescription, instance: ServiceInstance): void {
     const mismatch = findMismatch(expected, instance.service);
     if (mismatch === undefined) return;
+    // `isComplete`: none of the client's methods can be called on this instance.
     const { why, isComplete } = mismatch;
     const fields = { service: expected.name, node: instance.node, id: instance.id, why };
     const { logger } = this.#deps;

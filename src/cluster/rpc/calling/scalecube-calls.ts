@@ -59,6 +59,7 @@ function open(
       const error = findError(payload, format);
       if (error === undefined) return sink.onNext(payload);
       hasFailed = true;
+      // `link.open` returns a string, the reason, if it could not open a stream.
       if (typeof stream !== 'string') stream.cancel();
       sink.onFail({
         kind: 'remote',

@@ -47,18 +47,19 @@ export interface AttemptListener {
 interface AttemptContext {
   readonly clock: Clock;
   readonly origin: ErrorOrigin;
+  /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
   readonly findServerEnd?: (() => ServerEnd | undefined) | undefined;
 }
 
-/** An attempt over a link. */
+/** An attempt whose handler is on another node. The `on…` methods receive the frames of its RSocket stream. */
 export class LinkAttempt implements StreamAttempt, StreamSink {
   readonly #listener: AttemptListener;
   readonly #codec: Codec;
   readonly #node: string;
   readonly #shared: AttemptContext;
   /**
-   * Decodes long items in slices. Created for the first long item; all later events go through it, to preserve their
-   * order.
+   * Decodes large items over several turns of the event loop. Created for the first such item; all later events go
+   * through it, to preserve their order.
    */
   #queue: LongValueQueue | undefined;
   /** Set once, right after the stream was opened. */
@@ -92,6 +93,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
 
   fail(error: ClusterError): void {
     this.#queue?.close();
+    // `true`: the handler may have run.
     const { code, data } = writeError(error, true, this.#shared.origin);
     this.stream?.fail(code, data);
   }

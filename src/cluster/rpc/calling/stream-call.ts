@@ -64,6 +64,10 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
    */
   readonly #enter: EnterContext | undefined;
   readonly deadlineAt: MonotonicMs;
+  /**
+   * The `wheel…` fields are managed by the timer wheel of deadlines, and the `live…` fields and `isLive` by the list of
+   * active calls.
+   */
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
   wheelSlot = -1;
@@ -92,6 +96,8 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   constructor(parts: StreamCallParts, receiver: ItemReceiver<unknown>) {
     this.#parts = parts;
     const { shared, service } = parts.method;
+    // The constructor runs in the code that reads the stream. Items are delivered in that context, while the source of
+    // a channel is read in the context of the code that called the method.
     const asReader = shared.contexts === undefined || isSystemService(service) ? undefined : captureEntry();
     this.#enter = asReader && (parts.caller?.enter(captureEntry) ?? asReader);
     this.#receiver = asReader === undefined ? receiver : receiveIn(receiver, asReader);
@@ -110,10 +116,12 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     shared.active.add(this);
     if (this.deadlineAt !== Number.POSITIVE_INFINITY) shared.deadlines.set(this, this.deadlineAt);
     this.#parts.plan.abort?.start((reason) => this.#terminate(cancelledError(reason)));
+    // Each new call adds to the budget that limits retries.
     retry.earn();
     this.#try();
     const { method, input } = this.#parts;
-    // A Subject does not replay what it has emitted, so subscribe now instead of waiting for credit.
+    // A source that ignores credit, such as an RxJS Subject, does not replay what it has emitted. So subscribe to it
+    // now instead of waiting for credit.
     if (method.kind === 'channel' && !this.#ended && !this.#flowing && ignoresCredit(input)) this.#startPump();
   }
 
@@ -148,6 +156,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.#terminate(new ClusterError('deadline-exceeded', `${service}.${name} ran out of time`), true);
   }
 
+  /** An item has arrived from the handler. This and the next four methods implement `AttemptListener`. */
   value(value: unknown): void {
     if (this.#ended) return;
     this.#flowing = true;
@@ -166,17 +175,23 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.#attemptFailed(failure);
   }
 
+  /** The handler of a channel has granted credit for more of the caller's items. */
   credited(): void {
     if (this.#ended || this.#parts.method.kind !== 'channel') return;
     this.#flowing = true;
     this.#asCaller(() => (this.#pump === undefined ? this.#startPump() : this.#pump.credited()));
   }
 
+  /** The handler of a channel wants no more of the caller's items. */
   stopped(): void {
     // Before the call is flowing, another attempt may still need the items.
     if (this.#flowing) this.#asCaller(() => this.#pump?.stop());
   }
 
+  /**
+   * The members from here to `check` implement `PumpTarget`. The items of this pump are the input of a call, not its
+   * output.
+   */
   get isInput(): boolean {
     return true;
   }
@@ -213,7 +228,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   dropped(): void {
-    // The program chose the policy that drops them.
+    // Not counted: the program itself chose an overflow policy that drops items of its source.
   }
 
   check(value: unknown): unknown {
@@ -339,6 +354,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   #terminate(reason: ClusterError, isOwn = false): void {
     if (this.#ended) return;
     const attempt = this.#current;
+    // If no handler can have been entered, mark the error as "did not run", so that the caller may safely try again.
     const error = attempt === undefined && !this.#hasRun && !this.#flowing ? notRun(reason) : reason;
     this.#end(false);
     attempt?.cancel(error);
@@ -351,6 +367,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.#receiver.failed(error, needsCallerStack ? () => rejectAtCaller(method, error) : undefined);
   }
 
+  /** `peerFailed` counts the attempt against the target's circuit breaker. */
   #leaveTarget(peerFailed: boolean): void {
     const target = this.#target;
     this.#target = undefined;

@@ -58,7 +58,7 @@ export class TargetPool {
   #preferred: readonly Target[] = [];
   /** Cached candidates for calls that filter only by node, as most calls of built-in services do. */
   readonly #atNode = new Map<string, readonly Target[]>();
-  /** The context's `revision` for which the lists were built. */
+  /** The context's `revision` for which the lists were built. -1 until they are first built. */
   #revision = -1;
 
   constructor(context: PoolContext, parts: PoolParts) {
@@ -186,6 +186,7 @@ export class TargetPool {
     const { wanted, method } = this.#parts;
     if (method !== undefined) return findIncompatibility(wanted, service, method);
     const mismatch = findMismatch(wanted, service);
+    // `isComplete`: no method of the contract can be called.
     return mismatch?.isComplete === true ? mismatch.why : undefined;
   }
 }
@@ -200,8 +201,8 @@ function preferOwnCluster(targets: readonly Target[]): readonly Target[] {
 }
 
 /**
- * Returns true if a target supports idempotency keys. Edge instances do not: their link drops the login, so the keys of
- * different users would collide.
+ * Returns true if a target supports idempotency keys. Instances of a connected cluster do not: the identity of the
+ * calling user is not sent there, so the keys of different users would collide.
  */
 function supportsIdempotencyKeys({ instance, isLocal, link }: Target): boolean {
   return !isEdgeInstance(instance) && (isLocal || link?.peer.capabilities.has(idempotencyCapability) === true);

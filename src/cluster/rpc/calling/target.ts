@@ -14,8 +14,8 @@ export interface TargetLimits {
 }
 
 /**
- * A route (service, instance and method) on one link, with the number that stands for it in the metadata of calls, and
- * cached metadata. Number 0 is not remembered by the peer.
+ * A route (service, instance and method) on one link, the connection to one peer. The metadata of calls refers to it by
+ * `number`. The number 0 means that the peer's table is full, so each call must spell out the route.
  */
 export interface TargetRoute {
   readonly link: Link;
@@ -24,7 +24,7 @@ export interface TargetRoute {
   known: boolean;
   /** The remaining time that is encoded in `plain`. It is the same for most calls of a client. */
   plainRemainingMs: number;
-  /** The metadata of the last call of depth 1 without headers. */
+  /** The metadata of the last call that was not nested in another and had no headers, for reuse. */
   plain: Uint8Array | undefined;
 }
 
@@ -41,6 +41,7 @@ export class Target implements SelectCandidate {
   link: Link | undefined;
   /** True while membership suspects the instance's node. */
   isSuspect = false;
+  /** Number of calls in progress. */
   pending = 0;
   latencyMs = 0;
   /** The number of this route on the link. */
@@ -73,6 +74,7 @@ export class Target implements SelectCandidate {
 
   /** For a local instance: the route object in which `RpcServer` caches the method lookup. */
   localRoute(service: string, method: string): FoundRoute {
+    // Revision -1 matches no revision of the server, so the first call looks the method up.
     this.#localRoute ??= { route: { service, instanceId: this.instanceId, method }, method: undefined, revision: -1 };
     return this.#localRoute;
   }

@@ -68,6 +68,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   #isDecoding = false;
   /** The failed attempts. `undefined` until one has failed and is retried. */
   #past: PastAttempts | undefined;
+  /** Measures the call for the latency metric. */
   #timing: Timing | undefined;
 
   constructor(method: ClientMethod, input: unknown, plan: CallPlan) {
@@ -93,6 +94,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (kind === 'call') this.#timing = shared.counters.latency?.begin(shared.clock, this.#begunAt);
     (this.#plan.queue ?? new CallQueue(shared)).add(this);
     this.#plan.abort?.start((reason) => this.#terminate(cancelledError(reason), false));
+    // Each new call adds to the budget that limits retries.
     retry.earn();
     this.#try(this.#begunAt);
     return promise;
@@ -137,6 +139,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
 
   onFail(streamError: StreamFault): void {
     if (this.queue === undefined) return;
+    // Only a client of a single RSocket server has this: the server's reason for closing the connection.
     const end = this.#method.shared.findServerEnd?.();
     const { error, notExecuted, peerFailed } = toFailedAttempt(streamError, this.#target?.node ?? '', end);
     if (streamError.kind === 'remote' && !notExecuted) this.#markRouteKnown();
@@ -185,6 +188,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     this.answer(undefined);
   }
 
+  /** Receives the error of a local handler. `ran` is false if the handler was never entered. */
   fail(error: ClusterError, ran: boolean): void {
     if (this.queue === undefined) return;
     // Encode and decode the error as for a link, so that it looks the same wherever the handler ran.
@@ -222,6 +226,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
       const sizeError = findSizeError(link, this.metadata, this.data);
       if (sizeError !== undefined) return this.#failed(sizeError, true, false);
     }
+    // `open` returns the stream, or a string that says why the link refused it.
     const opened = link?.open(this, this);
     if (opened === undefined || typeof opened === 'string') {
       const code = opened === 'full' ? 'overloaded' : 'not-executed';
@@ -259,7 +264,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     const { routes } = this.#method.shared;
     const { route } = target;
     const { depth, headers } = this.#plan;
-    // Reuse the metadata of the last call of depth 1 without headers, if its remaining time was the same.
+    // `route.plain` caches the metadata of the last call that was not nested and had no headers. Reuse it if the
+    // remaining time is the same.
     const isPlain = depth === 1 && headers === undefined && route?.link === link;
     if (isPlain && route.plain !== undefined && route.plainRemainingMs === this.#remainingMs(now)) return route.plain;
     return routes.write(target, link, this.#method, this.#head(now));
@@ -279,8 +285,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   }
 
   /**
-   * Encodes the input, and returns false if that fails the attempt. A retry on another link converts the bytes to a
-   * form that every link can carry.
+   * Encodes the input. If that throws, it fails the attempt and returns false. Encoded bytes may refer to definitions
+   * that only the first link's peer has, so a retry on another link converts them to a self-contained form.
    */
   #encode(codec: Codec): boolean {
     const before = this.#codec;
@@ -401,7 +407,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (target === undefined) return;
     this.#target = undefined;
     const { clock, turn } = this.#method.shared;
-    // A cached clock reading costs a promise, which pays off only if other responses share it.
+    // Caching the time costs a promise, which clears the cache again. That pays off only if other pending calls can use
+    // the cached time.
     const now = target.pending > 1 ? turn.now() : clock.now();
     target.end(now, this.#past?.retriedAt ?? this.#begunAt, peerFailed);
   }

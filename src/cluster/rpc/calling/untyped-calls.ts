@@ -61,6 +61,7 @@ async function* readStream(
     throw new ClusterError('incompatible', `${service}.${name} is a ${method.kind}, not a stream`);
   }
   const [callOptions, release] = toCallOptions(options);
+  // If the reader has a memory limit, `held` counts the buffered items against it.
   const held = options.holdItems?.();
   try {
     const items = createStream(method, input, callOptions, caller);

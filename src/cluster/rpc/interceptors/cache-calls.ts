@@ -16,7 +16,7 @@ export interface CacheCallsOptions extends MethodSelection {
   readonly bytesMax?: number;
   /**
    * Returns the scope within which responses are shared, such as a user or a tenant. If it returns no string, calls
-   * need the same `meta` and headers.
+   * need the same headers and the same `meta`, the strings of their request context.
    */
   readonly keyScope?: NonNullable<RegisterOptions['keyScope']>;
   /** The clock, in milliseconds. Pass the node's clock in a simulation. @defaultValue `performance.now` */
@@ -32,8 +32,9 @@ export interface CallCache extends ClientInterceptor {
 }
 
 /**
- * Serves repeated calls from memory. Calls are equal if method, input, headers and the chosen instances are. Errors,
- * streams and calls with an idempotency key are not cached. Throws `invalid-options`.
+ * Serves repeated calls from memory. Calls are equal if they have the same method, input and headers, and the same
+ * options that select an instance. Errors, streams and calls with an idempotency key are not cached. Throws
+ * `invalid-options`.
  */
 export function cacheCalls(options: CacheCallsOptions): CallCache {
   checkOptionNames(options, optionNames, 'cacheCalls');
@@ -120,7 +121,7 @@ class ResponseCache {
   /**
    * The part of the cache key that identifies the caller: the result of `keyScope` with the user and `via` headers, or
    * else all headers. So responses are never shared between two users, or between calls that came through different
-   * edges.
+   * connected clusters, which `via` names.
    */
   #ownerOf(headers: StringMap = emptyStringMap): unknown {
     const scope: unknown = this.#settings.keyScope({ meta: readMeta(headers), headers });
@@ -150,7 +151,9 @@ class ResponseCache {
     this.#remove(key);
     this.#entries.set(key, entry);
     const [result] = await Promise.allSettled([response]);
+    // The entry was cleared, evicted or replaced while the call was running.
     if (this.#entries.get(key) !== entry) return response;
+    // A failed call counts as infinitely large, so that it is removed below.
     const bytes = result.status === 'fulfilled' ? entryBytes + key.length + result.value.length : Infinity;
     if (bytes > this.#settings.bytesMax) this.#remove(key);
     else this.#commit(entry, bytes);

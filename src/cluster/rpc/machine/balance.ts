@@ -24,8 +24,13 @@ export const strategies = [
 ] as const;
 
 /**
- * How an instance is chosen: this node if it serves the method, else as `least-pending`; at random; in turn; the one with fewer open calls of
- * two random ones; the faster of two random ones; or the same node for the same key. `rendezvous` is the deprecated name of `by-key`.
+ * How an instance is chosen:
+ * - `local-first`: this node if it serves the method, otherwise as `least-pending`
+ * - `random`: at random
+ * - `round-robin`: in turn
+ * - `least-pending`: of two random instances, the one with fewer open calls
+ * - `lowest-latency`: the faster of two random instances
+ * - `by-key`: the same node for the same key. `rendezvous` is its deprecated name
  */
 export type Strategy = (typeof strategies)[number];
 

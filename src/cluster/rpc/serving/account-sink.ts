@@ -5,15 +5,15 @@ import type { StreamFault, StreamSink } from '../../link/api.js';
 import type { AccountCall } from './link-accounts.js';
 import type { ServedCall } from './served-call.js';
 
-/** The error of a channel whose caller ignores its credit. */
+/** The error of a channel whose caller sends more items than the handler has requested (its credit). */
 export function beyondCredit(): ClusterError {
   return new ClusterError('protocol', 'the caller sent more items than it had credit for');
 }
 
 /**
  * Keeps the frames of a served call in order while its input is decoded asynchronously. `RpcServer` uses it for a call
- * from an edge that logged in with an account, and for a long input that another node has forwarded. Decoding such a
- * value in one step could block the event loop.
+ * from a connected cluster (an edge) that logged in with an account, and for a long input that another node has
+ * forwarded. Decoding such a value in one step could block the event loop.
  *
  * It wraps `port`, the normal listener (`StreamSink`) of the call's RSocket stream. Payloads go through a decoding
  * queue, which calls `take` with each value. The call starts only when the first value is decoded, and its input ends
@@ -22,7 +22,10 @@ export function beyondCredit(): ClusterError {
 export class AccountSink implements StreamSink, ValueReceiver {
   readonly #port: StreamSink;
   readonly #call: ServedCall;
-  /** Charges the decoded values to the quotas of the calling account; `undefined` if the caller has no account. */
+  /**
+   * Charges (`hold`) each decoded value to the memory quota of the calling account, and throws if that is exceeded.
+   * `undefined` if the caller has no account.
+   */
   readonly #accountCall: AccountCall | undefined;
   readonly #queue: ValueQueue;
   #state: 'new' | 'started' | 'refused' = 'new';

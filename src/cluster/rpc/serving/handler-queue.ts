@@ -17,7 +17,7 @@ const callCost = 0;
 /**
  * Runs the program's handlers in time slices once calls arrive faster than they complete. One socket read can bring
  * seconds of handler work, which would block gossip, Raft and leases. The methods are served round-robin. Queued calls
- * count towards `servedMax`.
+ * count towards the node's limit on concurrently served calls (`servedMax`).
  */
 export class HandlerQueue {
   readonly #turn: TurnClock;
@@ -38,7 +38,9 @@ export class HandlerQueue {
    * on the order of a link.
    */
   start(call: ServedCall, input: unknown): void {
+    // `runMs` is how long the node has handled calls without a break. A new call must not overtake queued ones.
     if ((this.#size === 0 && this.#turn.runMs < runMsMax) || isSystemService(call.service)) return call.start(input);
+    // The call stores its input until `proceed` runs the handler.
     call.wait(input);
     this.#size += 1;
     this.#schedule(call);

@@ -107,8 +107,9 @@ export class AccountCall {
   readonly #usage: Usage;
   readonly #onEnd: () => void;
   /**
-   * One entry for each value that the handler has not consumed, oldest first. `undefined` if the value is charged with
-   * a later one. The input of a call that is not a channel is charged until the call ends.
+   * For each value that the handler has not consumed, oldest first, the function that releases its charge. `undefined`
+   * if the value is charged together with a later one. The input of a call that is not a channel is charged until the
+   * call ends.
    */
   readonly #releases: ((() => void) | undefined)[] = [];
   /** Size of the newest values that have not been charged yet, because they are below `stepBytes`. */

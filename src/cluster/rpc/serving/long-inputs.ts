@@ -51,6 +51,7 @@ export class LongInputs {
   open(account: string, codec: LinkCodec, receiver: ValueReceiver, prepare?: Preparation): ValueQueue {
     /** One function per queued value, which removes it from the queue. */
     const waiting = new Set<() => void>();
+    // The callback of `after`, which runs when no value is queued any more.
     let last: (() => void) | undefined;
     const close = (): void => {
       last = undefined;
@@ -77,6 +78,7 @@ export class LongInputs {
         if (waiting.delete(leave)) release();
         drop();
       };
+      // Unless the payload owns its bytes, they lie in a receive buffer that will be overwritten, so copy them.
       const drop = this.#queue.add(
         decodeLater(payload.isOwned ? payload.data() : new Uint8Array(payload.data()), leave),
       );
@@ -89,8 +91,8 @@ export class LongInputs {
             receiver.take(codec.decodeRange(payload.bytes, payload.dataStart, payload.dataEnd));
             return;
           }
-          // Try one slice first. Chunks of streams have many bytes but few nested values, so they decode in one slice
-          // and must not wait behind other values.
+          // Try one slice first. A batch of stream records has many bytes but few nested values, so it decodes in one
+          // slice and must not wait behind other values.
           const first = waiting.size === 0 ? codec.decodeInSlices(payload.data()).next() : undefined;
           if (first?.done === true) receiver.take(first.value);
           else wait(payload);

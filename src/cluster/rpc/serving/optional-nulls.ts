@@ -36,6 +36,7 @@ function findNulls(value: unknown, issue: StandardSchemaV1.Issue): (readonly str
   const [fewest = []] = variants
     .filter((issues) => Array.isArray(issues))
     .map((issues: readonly StandardSchemaV1.Issue[]) => issues.map((inner) => findNulls(union, inner)))
+    // Keep only the variants whose issues are all caused by `null` fields.
     .filter((causes) => causes.every(({ length }) => length > 0))
     .map((causes) => causes.flat())
     .toSorted((one, other) => one.length - other.length);

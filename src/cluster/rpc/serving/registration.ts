@@ -45,7 +45,9 @@ export interface ServedMethod {
   /** The state of the method's registration, shared by all its methods. */
   readonly state?: Registration['state'];
   readonly handler: (input: unknown, context: CallContext) => unknown;
+  /** Preprocesses a long input in time slices before the handler gets it. */
   readonly prepare?: Preparation | undefined;
+  /** Metrics: the calls that reached the handler, and those that failed. */
   readonly served: Counter;
   readonly failed: Counter;
   readonly latency?: Latency | undefined;

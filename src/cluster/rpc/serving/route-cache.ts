@@ -26,12 +26,14 @@ export class RouteCache {
   /** Reads the metadata of a call and remembers its route. Returns `undefined` when it is malformed or has an unknown route. */
   read(payload: PayloadView): FoundHead | undefined {
     const { bytes, metadataStart: start, metadataEnd: end } = payload;
-    // Two bytes for the route and three for the time are enough for 2^14 routes and half an hour.
+    // `plainBytesMax` allows two bytes for the route and three for the time, which is enough for 2^14 routes and half
+    // an hour.
     const isPlain = end - start <= plainBytesMax && bytes[start] === this.#version && bytes[start + 1] === 0;
     return isPlain ? this.#readPlain(bytes, start, end) : this.#readAny(bytes, start, end);
   }
 
   #readPlain(bytes: Uint8Array, start: number, end: number): FoundHead | undefined {
+    // Skip the version and the flags, and read the route number, a varint of one or two bytes.
     let at = start + 2;
     let number = bytes[at++] ?? 0;
     if (number >= 0x80) number = (number & 0x7f) | ((bytes[at++] ?? 0) << 7);

@@ -157,6 +157,7 @@ export class RpcServer {
     const found = this.#findCached(known, kind, head, true);
     if (found instanceof ClusterError) return found;
     if (!isFromOutside(head)) return new ServedCall(this.#deps.shared, found, head, port);
+    // Clients in other languages send `null` for unset fields, so such fields count as absent.
     return new ServedCall(this.#deps.shared, withOptionalNulls(found), withCaller(head, true), port);
   }
 
@@ -206,6 +207,7 @@ export class RpcServer {
     try {
       if (accounts === undefined) throw new ClusterError('unauthorized', 'this node has no accounts');
       accounts.require(account, request.route.service);
+      // The connection's own login may restrict the services further.
       stream.link.peer.requireCall?.(request.route.service);
       accountCall = accounts.openCall(account, this.#accountCallsMax, request.headers);
       const method = this.#findForClient(request, kindOf[interaction], accounts.mayCallAll(account));
@@ -215,6 +217,7 @@ export class RpcServer {
       if (codec === undefined) throw this.#unknownType(request.dataType);
       const port = new StreamPort(stream, codec, origin, accountCall);
       const hasInput = method.kind !== 'channel' || payload.dataLength > 0;
+      // `port.read` checks the account's quota for each value. A request without a value must be counted too.
       if (!hasInput) accountCall.check(payload, codec);
       const input = hasInput ? port.read(payload) : undefined;
       if (input !== undefined) accountCall.hold(input);
@@ -228,6 +231,10 @@ export class RpcServer {
     }
   }
 
+  /**
+   * Creates the served call, decodes its input and starts it. Returns the listener for the stream's further frames.
+   * Inputs from accounts, and long inputs, are decoded over several turns of the event loop.
+   */
   #begin({ stream, payload }: IncomingStream, method: ServedMethod, request: CallHead, codec: Codec): StreamSink {
     // A channel whose request has no data begins without an item.
     const hasInput = method.kind !== 'channel' || payload.dataLength > 0;
@@ -306,8 +313,8 @@ export class RpcServer {
     if (request === undefined) return undefined;
     const { route, headers } = request;
     const dataType = request.dataType ?? link.peer.dataType;
-    // `application/octet-stream` in the request itself selects raw bytes. In SETUP it is only the default that
-    // libraries send.
+    // `application/octet-stream` in the request itself selects raw bytes. In the connection's SETUP frame it is only
+    // the default that libraries send.
     const codec = request.dataType === this.#rawCodec.name ? this.#rawCodec : this.#findForeignCodec(dataType);
     return { route, codec, dataType, remainingMs: 0, depth: 1, headers };
   }
@@ -363,7 +370,8 @@ export class RpcServer {
     const isDrained = this.#isDraining && !isLocal && kind !== 'one-way' && !isSystemService(route.service);
     if (this.#refusing || isDrained) return new ClusterError('not-executed', 'this node is stopping');
     const excess = this.#deps.shared.active.size - this.#limits.servedMax;
-    // Calls in the handler queue do not count against built-in services, so that they cannot block replication.
+    // At the limit, a built-in service is still served if the limit is reached only because of calls in the handler
+    // queue. So queued calls cannot block replication.
     if (excess >= 0 && (excess >= this.#handlers.size || !isSystemService(route.service))) {
       return new ClusterError('overloaded', `${this.#limits.servedMax} calls are served already`);
     }
@@ -431,8 +439,9 @@ function isFromOutside({ headers }: CallHead): boolean {
 }
 
 /**
- * Converts the caller header to `caller`. It is trusted only from a member, and not in a call that came through an
- * edge. The header is removed, so that a handler does not forward it.
+ * Moves the header that names the external client into `caller`. It is trusted only from a member, and not in a call
+ * that came through an edge, which the `via` header shows. The header is removed, so that a handler does not forward
+ * it.
  */
 function withCaller(head: CallHead, isMember: boolean): CallHead {
   const { [callerHeader]: caller, ...headers } = head.headers ?? {};

@@ -59,6 +59,9 @@ export interface ServingContext {
   readonly interceptors: readonly ServerInterceptor[];
   readonly deadlines: TimerWheel;
   readonly active: LiveList<ServedCall>;
+  /**
+   * Memory accounting: `late` for handlers that outlive their call, and `holdItems` for the outgoing items of a stream.
+   */
   readonly usage?: Pick<Usage, 'late' | 'holdItems'> | undefined;
   /** Store of the responses for idempotency keys. While it is undefined, calls with a key are rejected. */
   responseStore?: ResponseStore;
@@ -103,6 +106,10 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   readonly #head: CallHead;
   readonly #port: ResponsePort;
   deadlineAt: MonotonicMs;
+  /**
+   * The `wheel…` fields are managed by the timer wheel of deadlines, and the `live…` fields by the list of active
+   * calls.
+   */
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
   wheelSlot = -1;
@@ -115,6 +122,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   isHandled = false;
   /** Number of items sent or received so far. */
   itemCount = 0;
+  /** The async context of the handler, in which its source is read. Set only on a node with context propagation. */
   handlerContext: AsyncContext | undefined;
   #abort: AbortController | undefined;
   /** Why the handler was aborted. Stored because `signal` may be created later. */
@@ -130,8 +138,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   /** Subscription to the Observable that a request-response handler returned. Its last item is the response. */
   #source: Subscription | undefined;
   /**
-   * True if the handler returned an Observable or a credit source. For a channel, it then reads its input independently
-   * of the pump.
+   * True if the handler returned a source that pushes its items: an Observable or a `fromCredit` producer. The handler
+   * of a channel then reads its input independently of the pump.
    */
   #hasPushSource = false;
   /** The input before validation. Released when the call ends. */
@@ -140,7 +148,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   #releaseLate: (() => void) | undefined;
   /** True while `countLate` counts this handler, which delays the node's stop. */
   #holdsStop = false;
-  /** Accounts the memory of outgoing items to the caller's login, if there is one. */
+  /**
+   * Charges the memory of outgoing items to the caller's login (the authenticated user or account), if there is one.
+   */
   #items: HeldItems | undefined;
   #timing: Timing | undefined;
   #entered = false;
@@ -208,6 +218,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return this.#port.link === undefined;
   }
 
+  /** After the end: a promise that settles when the handler's source has closed. */
   get closing(): unknown {
     return this.#pump?.closing;
   }
@@ -225,6 +236,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
       return new ClusterError('not-executed', `${this.service} is not served here`);
     }
     if (this.idempotencyKey !== undefined && this.#shared.responseStore === undefined) return refuseKey();
+    // Refuse new work while late handlers already hold too much memory.
     const late = this.#shared.usage?.late;
     if (late?.isNearLimit !== true) return undefined;
     // Exempt the one-way calls of programs, which would be lost without an error.
@@ -356,6 +368,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.refuse(new ClusterError('deadline-exceeded', `${this.service}.${this.method} ran out of time`));
   }
 
+  /** The methods from here to `check` implement `PumpTarget`. */
   item(value: unknown): void {
     this.itemCount += 1;
     if (!this.#ended) this.#port.item(value);
@@ -371,11 +384,14 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   fail(error: unknown): void {
     this.#onHandled();
     const { kind, failed } = this.#method;
+    // Report what the handler threw. A one-way call that is still open is reported below instead.
     if (this.#entered && (kind !== 'one-way' || this.#ended)) this.#shared.threw(this.#method, error);
     if (this.#ended) return;
     failed.add();
     if (kind === 'one-way') this.#shared.oneWayFailed(this.#method, error);
     const reason = ClusterError.from(error, this.#entered ? 'remote' : 'invalid-value');
+    // A forwarder passes on what the other node said. Otherwise the handler counts as having run, unless that of a
+    // request-response call threw `notExecuted`.
     const hasRun = this.#method.isForwarder === true ? mayHaveRun(reason) : kind !== 'call' || !isNotExecuted(error);
     this.#port.fail(reason, this.#entered && hasRun);
     // Abort the signal if a source is still being read, so that it can stop.
@@ -528,8 +544,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   /**
    * Starts the memory accounting of outgoing items for the caller's login. Not needed for a local caller, which
-   * accounts its items itself, nor for a built-in service that sends to an edge, whose items are bytes or shared
-   * events.
+   * accounts its items itself, nor for a built-in service that sends to an edge (a connected cluster), whose items are
+   * bytes or shared events.
    */
   #holdItems(): HeldItems | undefined {
     const { link } = this.#port;
@@ -539,8 +555,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   }
 
   /**
-   * The login behind the call: the link's account, the user named by the node that accepted the request, or the edge
-   * that a hub has appended to `via`.
+   * The login behind the call: the account of the connection, the user named by the node that accepted the request, or
+   * else the connected cluster that the call came from, which is the last name in the header `via`.
    */
   #findLogin(): string | undefined {
     const { headers } = this.#head;
@@ -580,6 +596,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     if (release !== undefined) void Promise.resolve(this.#pump?.closing).then(release, release);
   }
 
+  /** A method, so that the compiler does not narrow `#ended` across a call that may change it. */
   #hasEnded(): boolean {
     return this.#ended;
   }
@@ -603,7 +620,8 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    */
   #withResponseStore(): ServedMethod['handler'] {
     const [{ responseStore, scope }, method, sent] = [this.#shared, this.#method, this.#rawInput];
-    // The handler starts asynchronously, and must still find its current call.
+    // The store starts the handler asynchronously. Enable async tracking, so that the handler still finds its current
+    // call.
     scope.watch();
     return (input, context) => {
       const run: KeyedCall['run'] = (limit) => {
@@ -627,6 +645,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   #end(reason: ClusterError | undefined): void {
     this.#ended = true;
     this.#timing?.end();
+    // The handler is still running, so it becomes a late handler.
     if (this.isLive && !this.isHandled) {
       this.#accountLateMemory();
       this.#holdStop(true);
@@ -634,8 +653,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#rawInput = undefined;
     this.#shared.deadlines.cancel(this);
     this.#shared.active.delete(this);
-    // Fail the input, so that a handler never mistakes partial input for complete input. A handler that reads
-    // independently of its source has nothing that would catch the error, so it gets a normal end.
+    // Fail the input of a channel, so that a handler never mistakes partial input for complete input. With a push
+    // source, the handler reads its input in a task of its own, where the error would be an unhandled rejection. So it
+    // gets a normal end.
     if (reason === undefined || this.#hasPushSource) this.#input?.end();
     else this.#input?.fail(reason);
     if (this.#pump !== undefined || this.#source !== undefined) this.#stopSources();

@@ -30,6 +30,7 @@ export class StreamPort implements ResponsePort, StreamSink {
   readonly #origin: ErrorOrigin;
   /** Quota accounting of the call. Set only if the caller is an account. */
   readonly #accountCall: AccountCall | undefined;
+  /** Set by `RpcServer` right after construction, because the call needs this port. */
   call: ServedCall | undefined;
 
   constructor(stream: Stream, codec: Codec, origin: ErrorOrigin, accountCall?: AccountCall) {
@@ -52,6 +53,7 @@ export class StreamPort implements ResponsePort, StreamSink {
     return this.#stream.credit;
   }
 
+  /** Decodes a value of the caller. Throws if it exceeds the limits of the caller's account. */
   read(payload: PayloadView): unknown {
     this.#accountCall?.check(payload, this.#codec);
     return decodeData(this.#codec, payload);
@@ -59,8 +61,8 @@ export class StreamPort implements ResponsePort, StreamSink {
 
   /**
    * Encodes a large value over several turns of the event loop, so that it does not block the node. Returns `undefined`
-   * if that is not needed. Only the codecs of RSocket clients support it: the codec for nodes and edges already has the
-   * bytes of a large value that came from outside.
+   * if that is not needed. Only the codecs for third-party RSocket clients support it. The codec between nodes need
+   * not: it reuses the original bytes of a large value that an external client has sent.
    */
   encodeAhead(value: unknown, clock: Clock): Promise<unknown> | undefined {
     if (this.#accountCall === undefined || this.#codec.encodeInSlices === undefined) return undefined;
@@ -106,6 +108,7 @@ export class StreamPort implements ResponsePort, StreamSink {
   complete(): void {
     this.#accountCall?.end();
     this.#stream.complete();
+    // The response is complete, so no more items are needed from the caller of a channel.
     this.#stream.cancel();
   }
 

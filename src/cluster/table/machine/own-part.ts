@@ -50,6 +50,7 @@ export class OwnPart {
     const old = this.#rows.get(key);
     if (old !== undefined && sameBytes(old.value, value)) return false;
     this.#check(key, value, old);
+    // A new row adds its key and its value. A changed row adds only the difference between the values.
     this.#bytes += value.length - (old === undefined ? -key.length : old.value.length);
     const hash = rowHash(key, value);
     this.#hash = (this.#hash ^ hash ^ (old?.hash ?? 0)) >>> 0;

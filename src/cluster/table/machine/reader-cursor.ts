@@ -101,7 +101,8 @@ export class ReaderCursor {
     for (let revision = this.#sentRevision + 1; revision <= through; revision += 1) {
       const key = this.#part.findKeyAt(revision) ?? '';
       const row = this.#part.rows.get(key);
-      // A row that has changed again is skipped. It still counts a few bytes, because its lookup takes time.
+      // A row that has changed again is skipped. It still counts 4 bytes, because its lookup takes time. 8 bytes
+      // estimate the framing of a row that is sent.
       bytes += key.length + (row?.revision === revision ? row.value.length + 8 : 4);
       if (bytes >= this.#limits.chunkBytes) return revision;
     }
@@ -112,6 +113,7 @@ export class ReaderCursor {
     writeHead(writer, version, tableMessages.snapshot, this.#table);
     writer.varint(snapshot.base);
     writer.varint(snapshot.index);
+    // Reserve the flag that marks the last chunk. It is set to 1 below if the rows run out.
     const lastAt = writer.length;
     writer.u16(0);
     snapshot.index += 1;

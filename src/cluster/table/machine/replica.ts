@@ -48,7 +48,7 @@ export class Replica {
     return this.#rows;
   }
 
-  /** The revision of the writer's part that this replica matches. */
+  /** The revision of the writer's rows that this replica matches. */
   get revision(): number {
     return this.#revision;
   }
@@ -120,6 +120,7 @@ export class Replica {
     this.#revision = incoming.base;
   }
 
+  /** `borrowed` is a view of the received message, so it must be copied before it is stored. */
   #set(key: string, borrowed: Uint8Array, listener: ReplicaListener): void {
     const old = this.#rows.get(key);
     if (old !== undefined && sameBytes(old, borrowed)) return;

@@ -28,7 +28,7 @@ export interface TableEffects {
 
 /** Counters of dropped and repaired messages. They only grow. */
 export interface TableCounts {
-  /** Messages of an old epoch. */
+  /** Messages from an earlier run (epoch) of a node. */
   stale: number;
   /** Messages about unknown tables, or of unknown kinds. */
   unknown: number;

@@ -41,5 +41,8 @@ export const tablesMax = 16;
 /** Max length of a table name in bytes. */
 export const tableNameBytesMax = 32;
 
-/** Max nodes whose newest epoch is remembered, so that late messages cannot bring back the rows of a removed node. */
+/**
+ * Max nodes whose newest epoch (the number of a node's run) is remembered, so that late messages cannot bring back the
+ * rows of a removed node.
+ */
 export const epochFloorsMax = 8192;

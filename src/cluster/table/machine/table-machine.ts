@@ -13,8 +13,9 @@ import { epochFloorsMax, tableNameBytesMax, tablesMax, type TableLimits } from '
 import { readHead, tableMessages, writeHead } from './table-wire.js';
 
 /**
- * State machine of the shared tables, driven by `SharedTables`. Each node writes its own part of a table, and holds a
- * read-only replica of every other node's part.
+ * State machine of the shared tables, driven by `SharedTables`. Each node writes its own rows of a table (its *part*),
+ * and holds a read-only replica of every other node's part. A link is the connection to one peer, and `id` identifies
+ * it. It has one channel for each direction in which rows flow.
  *
  * On each link, the reader sends `pull` with the revision that it has. The writer responds with the changes since then,
  * or with a snapshot if its log does not reach back that far, and from then on sends new changes as they occur. The
@@ -23,8 +24,8 @@ import { readHead, tableMessages, writeHead } from './table-wire.js';
  * Gossip carries a digest (revision and hash) of each part. A reader pulls again if it stays behind the digest for
  * `patienceMs`, and requests a snapshot if the hashes differ at the same revision.
  *
- * A part is identified by node name and epoch. Rows are ignored if their epoch is older than the newest known one, or
- * if the membership has removed the node.
+ * A part is identified by node name and epoch, a number that grows with each restart. Rows are ignored if their epoch
+ * is older than the newest known one, or if the membership has removed the node.
  */
 export class TableMachine {
   readonly #limits: TableLimits;
@@ -150,6 +151,7 @@ export class TableMachine {
     if (own.revision > from.digest.revision) return;
     if (own.revision === from.digest.revision) {
       link.lags.delete(from.table);
+      // A replica that dropped rows over the limits can never match, so a snapshot would not help.
       if (own.hash === from.digest.hash || (replica?.dropped ?? 0) > 0) return;
       this.counts.repairs += 1;
       this.#queueResponse(link, from.table, 'full', out);
@@ -165,7 +167,7 @@ export class TableMachine {
     }
   }
 
-  /** Sends what the credit of each direction allows. Call it after `wake`, and whenever there is new credit. */
+  /** Sends as many messages as each channel has credit for. Call it after `wake`, and whenever there is new credit. */
   pump(id: number, credit: PumpCredit, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;
@@ -177,6 +179,7 @@ export class TableMachine {
         out.sendRows(id, this.#writer.take());
         chunks -= 1;
       }
+      // If the limit per turn stopped the loop, and not the credit, continue in the next turn.
       if (cursor.hasMore && credit.rows > this.#limits.chunksPerTurnMax) out.wake();
     }
   }
