@@ -32,14 +32,16 @@ export function checkLinearizable<Call>(
   for (let top = stack.pop(); top !== undefined; top = stack.pop()) {
     const { open } = top;
     let { next } = top;
+    // A call can be linearized next only if it starts before every open call has ended. Add all such calls to `open`.
     let firstEnd = Math.min(...open.map(({ end }) => end));
     for (let call = calls[next]; call !== undefined && call.start <= firstEnd; call = calls[next]) {
       open.push(call);
       firstEnd = Math.min(firstEnd, call.end);
       next += 1;
     }
+    // Only calls with an unknown result are left, if any, and those need not take effect.
     if (firstEnd === Infinity) return 'legal';
-    // The call that ends first is tried first.
+    // Push the calls in descending order of their end, so that the one that ends first is popped and tried first.
     for (const chosen of open.toSorted((left, right) => (left.end > right.end ? -1 : 1))) {
       const state = model.step(top.state, chosen.call);
       if (state === undefined) continue;

@@ -81,6 +81,10 @@ export class MemoryLinkNode implements Links, MemoryLinkOwner {
     };
   }
 
+  /**
+   * Sends one request to an address, over a temporary link if there is no other. Calls `done` once, with `undefined`
+   * after a failure or timeout.
+   */
   exchange(request: ExchangeRequest, done: (response: Uint8Array | undefined) => void): void {
     let open = true;
     const finish = (response: Uint8Array | undefined): void => {

@@ -258,6 +258,7 @@ export class MemoryLink implements Link {
       stream.fail(streamErrorCodes.rejected, new Uint8Array(0));
       return;
     }
+    // A `stock` peer is a plain RSocket client, which uses the standard composite metadata.
     const metadataForm = this.peer.role === 'stock' ? 'composite' : 'scalebus';
     this.#lend(request.metadata, request.data, (payload) => {
       const credit = stream.remaining;
@@ -270,6 +271,7 @@ export class MemoryLink implements Link {
    * Passes a copy of the payload to `use` and then overwrites it, so that code that retains the borrowed bytes fails.
    */
   #lend(metadata: Uint8Array, data: Uint8Array, use: (view: PayloadView) => void): void {
+    // Pad both ends by one byte, so that code that ignores the offsets of the view fails.
     const bytes = new Uint8Array(metadata.length + data.length + 2);
     bytes.set(metadata, 1);
     bytes.set(data, 1 + metadata.length);
@@ -279,6 +281,7 @@ export class MemoryLink implements Link {
   }
 }
 
+/** Approximates the size of the RSocket frame: a header of 9 bytes, plus 4 for the initial credit of a request. */
 function frameBytes(frame: Frame): number {
   if (frame.kind === 'next') return 9 + frame.metadata.length + frame.data.length;
   return frame.kind === 'open' ? 13 + frame.request.metadata.length + frame.request.data.length : 9;

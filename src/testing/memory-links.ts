@@ -17,7 +17,7 @@ export interface MemoryLinksOptions {
   readonly delayMs?: number;
   /** Time after which a lost link comes back. 0 for never. @defaultValue 50 */
   readonly reconnectMs?: number;
-  /** Time after which a cut ends the link as `silent`. @defaultValue 3000 */
+  /** Time after which a cut (a network partition) ends the link with the reason `silent`. @defaultValue 3000 */
   readonly silentMs?: number;
   /** Links each new node with all others. @defaultValue true */
   readonly autoLink?: boolean;
@@ -25,7 +25,10 @@ export interface MemoryLinksOptions {
   readonly streamsMax?: number;
   /** Number of bytes in transit above which each `credit` is 0. @defaultValue 1048576 */
   readonly highWaterBytes?: number;
-  /** Time between two exchanges of table digests among all nodes. 0 for never. @defaultValue 1000 */
+  /**
+   * Time between two rounds of gossip, in which all nodes exchange the digests (revision and hash) of their replicated
+   * tables. 0 for never. @defaultValue 1000
+   */
   readonly gossipPeriodMs?: number;
   /**
    * Returns the capabilities of a node, in addition to its wire version.
@@ -103,7 +106,7 @@ export class MemoryLinks {
     }
   }
 
-  /** Removes a node as failed, and adds it again with a new epoch. */
+  /** Removes a node as failed, and adds it again with a new epoch, the number that distinguishes the runs of a node. */
   restart(name: string): MemoryNode {
     const role = must(this.#nodes.get(name), `a node ${name}`).role;
     this.remove(name);
@@ -195,6 +198,7 @@ export class MemoryLinks {
     this.violations += link.violations;
     const node = this.#nodes.get(link.owner.name);
     link.owner.onLinkDown(link, reason);
+    // Do not reconnect a node that was removed or has restarted since.
     if (node === undefined || node !== link.owner) return;
     if (this.#stopped || this.#options.reconnectMs === 0) return;
     if (!this.#nodes.has(link.peer.name)) return;
@@ -202,6 +206,7 @@ export class MemoryLinks {
     this.#clock.setTimer(at, () => this.#connectNow(node.id.name, link.peer.name));
   }
 
+  /** Describes `node` as `other` sees it, with the capabilities that both have. */
   #toPeer(node: MemoryLinkNode, other: MemoryLinkNode): MemoryLink['peer'] {
     const { id, role, address } = node;
     const theirs = this.#options.capabilitiesOf(other.id.name);

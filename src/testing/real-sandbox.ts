@@ -57,6 +57,7 @@ const batchEvents = 4096;
 const extraEvents = 256;
 /** Simulated delay of an immediate. It is above 0, so that time advances for a loop that polls with `setImmediate`. */
 const immediateMs = 0.1;
+/** The longest delay that Node.js supports, which keeps a real timer from firing. */
 const neverMs = 0x7fff_ffff;
 /**
  * Descriptions of the async resource types of Node.js that complete in real time. Connections are missing, because they
@@ -223,6 +224,10 @@ export class Sandbox {
     refresh();
   }
 
+  /**
+   * Takes over an immediate. The real one only records that its turn has passed, and a simulated timer calls the
+   * callback.
+   */
   #takeImmediate(immediate: RealImmediate): void {
     const { _onImmediate: callback, _argv: args = [] } = immediate;
     const context = captureContext();
@@ -230,6 +235,8 @@ export class Sandbox {
     Object.assign(immediate, { _onImmediate: () => (hadRealTurn = true) });
     const fire = (): void => {
       this.#immediates = Math.max(0, this.#immediates - 1);
+      // Node.js sets `_destroyed` both when an immediate is cleared and when it has run, so the flag means "cleared"
+      // only before the real turn.
       if (hadRealTurn || readField(immediate, '_destroyed') !== true) {
         context.runInAsyncScope(callback, immediate, ...args);
       }
@@ -278,6 +285,7 @@ function replaceGlobals(sandbox: Sandbox): () => void {
     setField(globalThis, 'Date', simulateDate(Date)),
   ];
   active = sandbox;
+  // Make named ESM imports of built-in modules see the replacements too.
   nodeModule.syncBuiltinESMExports();
   return () => {
     active = undefined;

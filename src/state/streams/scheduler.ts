@@ -46,6 +46,7 @@ export class Scheduler {
   readonly #retryingTable: RetryingTable;
   /** The keys of the table, by due time. A key consists of the due time and a counter. */
   readonly #waiting = new TimerQueue<string>();
+  /** The highest counter in any key. */
   #lastNumber = 0;
   #isStopped = false;
   #cancelTimer: CancelTimer = () => undefined;
@@ -85,6 +86,7 @@ export class Scheduler {
     this.#cancelTimer();
     if (this.#isStopped || this.#waiting.size === 0) return;
     const { clock } = this.#parts;
+    // Announce the due time to a simulated clock, so that it does not skip it. A real clock has no such method.
     clock.expect?.(this.#waiting.nextMs, timerDelayMaxMs);
     const waitMs = Math.min(timerDelayMaxMs, Math.max(0, this.#waiting.nextMs - dueNowMs(clock)));
     this.#cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => this.#publishDue());
@@ -120,6 +122,7 @@ export function scheduledEventToBytes(
   const writer = new ByteWriter();
   writer.text(event.topic);
   const start = writer.beginBlock();
+  // Reuse the metadata (head) format of stream records to store the headers.
   const head = { source: self, headers: event.headers, id: undefined, key: undefined, edge: undefined };
   writeRecordHead(writer, { ...head, missed: undefined });
   writer.endBlock(start);

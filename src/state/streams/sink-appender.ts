@@ -20,6 +20,7 @@ export class SinkAppender {
   }
 
   readonly append: ServedStreams['append'] = (stream, { event, encoded }, isOnBeat, callbacks) => {
+    // `encoded` is a cache that all streams of this event share, so that its value is encoded only once.
     const bytes = encoded?.bytes ?? this.#parts.codec.encode(event.value);
     if (encoded !== undefined) encoded.bytes = bytes;
     this.#queueOf(stream).add(this.#toRecord(event, undefined, bytes), isOnBeat, callbacks);
@@ -37,6 +38,7 @@ export class SinkAppender {
   #queueOf(stream: string): AppendQueue {
     let queue = this.#queues.get(stream);
     if (queue === undefined) {
+      // The durable publisher resends failed records itself, in order.
       queue = new AppendQueue(stream, this.#parts, { writerRetries: true });
       this.#queues.set(stream, queue);
     }

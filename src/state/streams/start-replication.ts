@@ -93,7 +93,9 @@ export async function startReplication({
     publishMarkers: (topic) => publishMarkers(rpc, topic, parts.clock.wallMs()),
     dataNodes: () => parts.directory.dataNodes(),
     hostOf: (node) => findAddress(memberOf(node)?.address ?? '')?.host,
+    // Allows each kind of warning once per period, and remembers up to 10 kinds.
     fileWarnings: new KeyLimit(fileWarningMs, 10),
+    // A counter that all streams share: the bytes that new replicas of stored files are currently writing.
     arrivingFiles: { bytes: 0 },
     newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
   });
@@ -117,9 +119,10 @@ export async function startReplication({
 }
 
 /**
- * Makes every member publish a marker event on `topic`, through a call that every release serves. During a handover, a
- * node's marker shows the next leader that this node's events now reach it. Returns all members, because one that does
- * not respond may still have published its marker.
+ * Makes every member publish a marker event on `topic`. A stream that records bus events uses the markers when it
+ * changes its leader: the old leader records a member's events up to its marker, and the new leader those after it. The
+ * markers are published through the `publish` call of the node service, because every release serves that call. Returns
+ * all members, because one that does not respond may still have published its marker.
  */
 async function publishMarkers(rpc: RpcManager, topic: string, timeMs: number): Promise<readonly string[]> {
   const value = { level: 'debug', text: 'a stream changes its leader', timeMs };

@@ -1,3 +1,8 @@
+/**
+ * The entry point of the streams feature. The node calls `start`, which wires together the local streams, the directory
+ * of their leaders, replication and the scheduler of `publishAt`.
+ */
+
 import { assert } from '../../base/assert.js';
 import { byHello, findMissingCapability } from '../../host/capabilities.js';
 import { healthOf } from '../../host/node-health.js';
@@ -54,11 +59,13 @@ export interface RunningStreams {
 export async function start(host: FeatureHost<StreamsHostOptions>): Promise<RunningStreams> {
   const { name: self, environment, storage } = host;
   const { bus, rpc, membership, streamTable } = host.clusterParts;
+  // The extension carries records between clusters: from an edge cluster to its hub, and from source streams.
   const [createExtension] = await host.loadExtensions(streamsExtension);
   assert(createExtension !== undefined, 'a feature that carries records between clusters');
   const extension = createExtension(() => streams);
   const codec = createMsgpackCodec(host.options, host.environment.logger);
   const { clock, logger, secrets } = environment;
+  // Persists the last known leader (`home`) of each stream.
   const leaders = storage && new RetryingTable(createExemptTable(storage.state, 'stream homes'), clock);
   const directory = new StreamDirectory(self, streamTable, leaders);
   const owners = new StreamOwners(dataOwnersOf(host), clock);
@@ -103,6 +110,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   isStarting = false;
   extension.start(codec);
   const sinks = durablePublisherOf(host);
+  // Makes the durable publisher, which delays the acknowledgement of device reports, also deliver to streams whose
+  // leaders run without replication.
   const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
   const hideLags = local && lagsOf(host).add(() => findStreamLags(local, clock));
   const stop = async (): Promise<void> => {
@@ -120,13 +129,15 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
 }
 
 function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['storage']>, owners: StreamOwners): Logs {
+  // Lets a stream whose retention was lowered use the reserved disk space, because it must write before it can delete.
   state.usesReserve = owners.usesReserve;
   return owners.wrap(reportDrops(logs, healthOf(host)));
 }
 
 /**
  * Starts the replicated scheduler for `publishAt`, or returns `undefined` without replication. The scheduler stores its
- * events in a namespace of placement (a role), which a node joins only once the cluster has had a scheduled event.
+ * events through placement, which replicates records in namespaces called roles. A node joins the scheduler's role
+ * (`laterRole`) only once the cluster has had a scheduled event.
  */
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<ReplicatedScheduler | undefined> {
   const { name: self, environment, storage, stopRequested } = host;
@@ -173,6 +184,7 @@ function createStreams(
   const { name: self, clusterParts, options, environment, storage } = host;
   const { bus, rpc, links, contexts } = clusterParts;
   const { clock, logger, metrics } = environment;
+  // Both are set only at an edge: its name, and a function that protects the records that the hub may still need.
   const { edge, hold } = extension;
   const defaultReplicas = () =>
     findDefaultReplicationFactor(storage && { copies: replicationFactorOf(host) }, directory.dataNodes());
@@ -217,6 +229,7 @@ function createStreams(
   const checkSources: StreamsExtension['checkSources'] = (...input) => extension.checkSources(...input);
   const decoder = new LayoutDecoder(codec, options.codeGeneration && canGenerate());
   const servers = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
+  // True while a member that may store streams has no link to this node, or does not serve streams yet.
   const hasStartingPeer = (): boolean =>
     findStoringMembers(clusterParts).some((node) => findHost(node) === undefined || !servers().includes(node));
   const isGivenUp = (stream: string): Promise<boolean> => areReplicasLost(host.api(registry), stream);

@@ -98,6 +98,7 @@ export function streamAccessHandlers(
 export function checkPatternCount(given: unknown): void {
   const sources = listIn(given, 'sources');
   const own = listIn(given, 'topics').length + sources.length;
+  // Do not iterate over the sources if there are already too many.
   const count = own > patternsMax ? own : sources.reduce((sum: number, one) => sum + listIn(one, 'topics').length, own);
   if (count > patternsMax) throw new ClusterError('too-large', `give at most ${patternsMax} patterns and sources`);
   const patterns = [given, ...sources].flatMap((one) => [readField(one, 'topics')].flat());
@@ -116,7 +117,8 @@ async function* readItems(streams: Streams, name: string, options: ReadOptions):
   const gaps: StreamGap[] = [];
   const opened = await streams.open(name);
   for await (const event of opened.read({ ...options, onGap: (gap) => gaps.push(gap) })) {
-    // All gaps of a chunk are reported before its events are yielded, so interleave them by sequence.
+    // `onGap` reports all gaps of a chunk before the chunk's events are yielded. So yield a gap only when the events
+    // have reached it, or have moved on to another partition.
     while (gaps[0] !== undefined && (gaps[0].from <= event.sequence || gaps[0].partition !== event.partition)) {
       yield { gap: gaps.shift() ?? gaps[0] };
     }

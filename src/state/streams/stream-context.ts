@@ -35,7 +35,10 @@ export interface LocalStreamsParts {
   readonly owners?: StreamOwners;
   readonly store: StateStore;
   readonly bus: BusApi;
-  /** The name that recorded events carry, when this node is an edge. */
+  /**
+   * The name that recorded events carry if this node is an edge, which forwards its streams to a central cluster, the
+   * hub.
+   */
   readonly edge: string | undefined;
   /**
    * At an edge: protects the records that the hub may still need. Called for each log before anything is deleted from
@@ -55,6 +58,7 @@ export interface LocalStreamsParts {
   readonly metrics: Metrics;
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
+  /** Raises health warnings. */
   readonly concerns: NodeHealth;
   /** Returns the replication factor of a stream whose definition has none. */
   readonly usualCopies?: () => ReplicationFactor | undefined;
@@ -80,9 +84,13 @@ export interface NodeStreamParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  /** Raises health warnings. */
   readonly concerns: NodeHealth;
   readonly decoder: ValueDecoder;
-  /** Lets an event that is suspected of crashing the process run while no other consumer of the node handles one. */
+  /**
+   * A lock that lets an event that is suspected of crashing the process be handled alone, while no other consumer of
+   * the node handles one.
+   */
   readonly turns: ExclusiveTurns;
   /** The heap size at which the process runs out of memory. */
   readonly heapLimitBytes?: number | undefined;
@@ -92,7 +100,7 @@ export interface NodeStreamParts {
   readonly hostOf: (stream: string) => StreamHost;
   /** Returns the name of a stream's leader, even while it is offline. */
   readonly leaderOf: (stream: string) => string | undefined;
-  /** Returns true while a member does not respond on its link, although others do. */
+  /** Returns true while a member does not respond on its link, although other members respond on theirs. */
   readonly isSilent: (node: string) => boolean;
   /** Returns true for a replicated stream, whose leader can change. */
   readonly isReplicated: (stream: string) => boolean;
@@ -119,7 +127,10 @@ export interface ReplicatedStorage {
   readonly replicaCount: () => number;
   /** Returns the followers that have every confirmed record. */
   readonly inSyncFollowers: () => readonly string[];
-  /** Rejects if the stream is strict, and another node may have issued receipts. */
+  /**
+   * Rejects if the stream is strict (must never have two leaders), and another node may have become the leader and
+   * acknowledged appends.
+   */
   readonly checkLeader: () => Promise<void>;
   /** True if this node has just defined the stream, so it has missed no events. */
   readonly isNew: boolean;

@@ -17,9 +17,9 @@ export type SentResult =
 
 /**
  * A message from a member of a consumer (one handler or loop of a program) to the stream's leader. The first one is
- * `join`. `request` grants credit for more events, and `settle` reports the results of handled ones. `settled` is the
- * last message of a member that leaves after it has settled every event that its program has seen; older releases
- * ignore it.
+ * `join`. `request` grants credit for more events, and `settle` reports the results of handled ones (settlements).
+ * `settled` is the last message of a member that leaves after it has reported on every event that its program has seen;
+ * older releases ignore it.
  */
 export type MemberMessage =
   | { readonly kind: 'join'; readonly request: ConsumerRequest }
@@ -33,7 +33,12 @@ export type LeaderMessage =
   | {
       readonly kind: 'events';
       readonly chunk: Uint8Array;
+      /** For each event, the number of this delivery attempt. */
       readonly attempts: readonly number[];
+      /**
+       * True for a single event that is suspected of crashing its process, and must be handled while no other one runs
+       * there.
+       */
       readonly needsTurn?: boolean;
     }
   | { readonly kind: 'stored'; readonly number: number };
@@ -80,16 +85,19 @@ export const streamContract = defineService('scalebus.streams', {
     consume: channel<MemberMessage, LeaderMessage>(),
     transferPosition: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
     transfer: call<SentTransfer, number>({ idempotent: true }),
+    // With `withLives`, the response includes the generations of the stream's log.
     info: call<{ readonly stream: string; readonly withLives?: boolean }, SourceInfo>({ idempotent: true }),
     acknowledge: call<{ readonly request: ConsumerRequest; readonly upTo: number }>({ idempotent: true }),
     consumerInfo: call<ConsumerRequest, ConsumerInfo>({ idempotent: true }),
     resetConsumer: call<{ readonly request: ConsumerRequest; readonly from: StartPoint }>({ idempotent: true }),
     removeConsumer: call<ConsumerRequest>(),
     create: call<{ readonly stream: string; readonly definition: StreamDefinition }>({ idempotent: true }),
+    // With `onlyRaises`, no setting is lowered.
     update: call<{ readonly stream: string; readonly definition: StreamDefinition; readonly onlyRaises?: boolean }>({
       idempotent: true,
     }),
     remove: call<{ readonly stream: string }>(),
+    // Responds with true once every peer knows the streams that this node leads, or with false if one is slow.
     whenKnown: call<void, boolean>({ idempotent: true }),
   },
 });

@@ -17,8 +17,8 @@ type PlaceStore = Pick<RetryingTable, 'get' | 'put' | 'delete' | 'entries'>;
 /** The followers of a stream, as its leader announces them. */
 export interface FollowerNames {
   /**
-   * Set while the stream has all its replicas: the first follower, or the leader if it needs none. Other nodes may then
-   * delete their replicas.
+   * Set only while the stream has all its replicas, so that any other node may delete its replica. The value is the
+   * name of the first follower, or that of the leader if the stream needs no follower.
    */
   readonly copy?: string | undefined;
   /** The followers that have every confirmed record. Older releases have only `copy`. */
@@ -55,7 +55,8 @@ export interface StreamPlace extends FollowerNames {
    */
   readonly createdMs: number;
   /**
-   * The leader's term, set only for a replicated stream. Between two leaders of the same stream, the higher term wins.
+   * The number of the leader's term (period of leadership), set only for a replicated stream. Between two leaders of
+   * the same stream, the higher term wins.
    */
   readonly term?: number;
 }
@@ -107,6 +108,7 @@ export class StreamDirectory {
     this.#memory = memory ?? createMemory();
     for (const name of this.names()) this.find(name);
     this.#unlisten = table.listen((change) => {
+      // `gone` means that a node has left the table with all its rows.
       if (change.kind === 'gone') this.#found.clear();
       if (change.kind === 'gone' || isNodeRow(change.key)) {
         this.nodesRevision += 1;
@@ -114,8 +116,8 @@ export class StreamDirectory {
       }
       this.#found.delete(change.key);
       const place = this.find(change.key);
-      // The leader is running and has deleted its row, so the stream was removed. A replicated stream may only be
-      // changing its leader.
+      // A running leader has deleted its row, so the stream was removed. This does not apply to a replicated stream
+      // (with a `term`), which may only be changing its leader.
       if (place?.present === false && place.home === change.node.name && place.term === undefined) {
         this.forgetLeader(change.key);
       }
@@ -141,6 +143,7 @@ export class StreamDirectory {
   /** Returns the known partitions of a stream, in index order. */
   findPartitions(group: string): readonly PlacedPartition[] {
     const found: PlacedPartition[] = [];
+    // The number of partitions is unknown until the first one is found.
     for (let index = 0; index < (found[0]?.partition.count ?? partitionsMax); index += 1) {
       const name = partitionName(group, index);
       const place = this.find(name);
@@ -327,6 +330,7 @@ function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
   if (known !== undefined) return known;
   const parsed = parse(row);
   const copies = ([1, 2, 3] as const).find((one) => one === readField(parsed, 'copies'));
+  // Older releases announce an empty row, which does not parse.
   const offer = { copies, isLeaving: readField(parsed, 'isLeaving') === true, isCurrent: parsed !== undefined };
   offers.set(row, offer);
   return offer;

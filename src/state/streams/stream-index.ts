@@ -56,7 +56,10 @@ export class RecentIds implements StreamIndex {
   }
 }
 
-/** Adds the stored records of a log to an index. `from` maps the end of the log to the first sequence to read. */
+/**
+ * Adds the stored records of a log to an index. `from` receives the end of the log, and returns the first sequence to
+ * read.
+ */
 export async function readStored(
   log: Log,
   from: (stored: number) => number,

@@ -24,6 +24,7 @@ export function findStreamLags(local: LocalStreams, clock: Clock): readonly Foun
   return local.names().flatMap((stream): readonly FoundLag[] => {
     const hosted = local.findHosted(stream);
     if (hosted === undefined) return [];
+    // The id of a backlog's reader (its sink) has the form `<kind> <name>`. Other streams have none.
     const [kind, name = ''] = backlogToSinkId(stream)?.split(' ') ?? [];
     if (kind === 'rule' || kind === 'bridge') {
       return [{ kind, name, ...findLogLag(hosted.leader.log, findBacklogPosition(hosted), clock) }];

@@ -19,8 +19,9 @@ import { type IndexedRecord, RecentIds, type StreamIndex } from './stream-index.
 import { TopicCleaner } from './topic-cleaner.js';
 
 /**
- * An observer of newly appended records, with which a merge after a network partition recognizes records that the
- * leader already has. It gets their ids, and for collected records the source log (origin).
+ * An observer of newly appended records. A merge after a network partition uses it to recognize the records that the
+ * leader already has. It gets the ids of the records, and for those that were copied from another log, their position
+ * in that log (origin).
  */
 export interface RecordWatcher {
   readonly ids: StreamIndex;
@@ -34,8 +35,9 @@ export interface LeaderParts {
 }
 
 /**
- * The write path of one stream on its leader. It appends records to the log, drops duplicate ids, checks `expect`, and
- * enforces the limits of `whenFull: refuse`. `HostedStream` adds the readers and consumers.
+ * The write path of one stream on its leader. It appends records to the log, drops duplicate ids, and enforces the
+ * limits of `whenFull: refuse`. It also checks `expect`, which makes an append fail if its topic has a record after
+ * that sequence. `HostedStream` adds the readers and consumers.
  *
  * An append has two steps. `write` assigns the sequence synchronously, and the record is confirmed once `stored()`
  * resolves. For a replicated stream, that includes the followers.
@@ -76,7 +78,7 @@ export class StreamLeader {
   #atLimit: ClusterError | undefined;
   /** The cached result of the size check, valid while the log has the same `first` and `end`. */
   #measured: { readonly first: number; readonly end: number; readonly hasCapacity: boolean } | undefined;
-  /** The last promise of the log that was watched for a failure. */
+  /** The last promise of `log.stored` that has a failure handler attached. */
   #lastStored: Promise<void> | undefined;
   /** Set while an index is loading. All appends wait for it, so that they keep their order. */
   #loading: Promise<void> | undefined;
@@ -199,6 +201,7 @@ export class StreamLeader {
   /** Appends a record, and returns its sequence synchronously. The record is durable only when `stored()` resolves. */
   write({ topic, head, value }: ReceivedRecord, timing?: WriteTiming): number {
     if (this.#refusal !== undefined) throw this.#refusal;
+    // A gap record (`missed`), which marks a period of missing events, is written even if the stream is full.
     if (head.missed === undefined) this.checkCapacity();
     this.#generations?.begin();
     const sequence = this.log.append(
@@ -308,7 +311,8 @@ export class StreamLeader {
    * loaded.
    */
   #prepare({ topic, head, expect }: ReceivedRecord): Promise<void> | undefined {
-    // Register the topic first, so that all waiting records share one lookup.
+    // The index may have evicted the topic, which must then be looked up in the log. Request that before waiting, so
+    // that all waiting records share one lookup.
     const isForgotten = expect !== undefined && this.#heads?.requestLookUp(topic, expect) === true;
     if (this.#loading !== undefined) return this.#loading;
     if (head.id !== undefined) {
@@ -323,7 +327,9 @@ export class StreamLeader {
     return undefined;
   }
 
+  /** Waits for an index to be read, and makes all appends wait meanwhile through `#loading`. */
   #load(index: StreamIndex, reading = index.ready): Promise<void> {
+    // `refuse` has already released the other indexes, so one that is created later must not keep its heap budget.
     if (this.#refusal !== undefined) index.release();
     this.#loading = this.#read(index, reading).finally(() => {
       this.#loading = undefined;

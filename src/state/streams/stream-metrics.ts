@@ -21,7 +21,7 @@ const streamMetrics = {
     '1 while a replicated stream lacks an in-sync replica',
   ),
   bytes: declareGauge<'stream'>('scalebus_stream_bytes', 'Bytes of a stream on the disk'),
-  /** `delivered`, of these `redelivered`, and `deadLettered`. */
+  /** The events are `delivered`, `redelivered` (which `delivered` includes) and `deadLettered`. */
   consumerEvents: declareCounter<'stream' | 'consumer' | 'event'>(
     'scalebus_consumer_events_total',
     'What happened to the events of a consumer, by event',
@@ -34,7 +34,7 @@ const streamMetrics = {
     'scalebus_consumer_oldest_ms',
     'Age of the oldest event that is not acknowledged',
   ),
-  /** The queues of bridges do not count. */
+  /** The sum of `waiting` over all consumers, except those of the queues of bridges. */
   backlog: declareGauge('scalebus_consumer_backlog', 'Events that wait for all consumers of this node together'),
 };
 
@@ -71,8 +71,8 @@ export class StreamMetrics {
   }
 
   start(): void {
-    // Update periodically, and not only when the metrics are read: a consumer needs the time until the next update to
-    // find its oldest event in the log.
+    // Update periodically, and not only when the metrics are read. A consumer looks up its oldest event in the log
+    // asynchronously, so the result is only available at the next update.
     this.#cancelTimer = onGrid(this.#clock, streamMetricsPeriodMs, () => this.update());
   }
 
@@ -82,8 +82,8 @@ export class StreamMetrics {
     this.#ofStreams.update(streams.map((stream) => stream.reading()));
     const consumers = streams.flatMap((stream) => stream.consumerReadings());
     this.#ofConsumers.update(consumers);
-    // Export the total separately, because most consumers may share one series, which cannot be summed. A bridge
-    // reports its queue itself.
+    // Export the total separately. The number of series is limited, so many consumers may be folded into one series,
+    // and summing the series would not give the total. A bridge reports its queue itself.
     const counted = consumers.filter(({ labels }) => !labels.stream.startsWith('bridge.'));
     this.#backlog.set(counted.reduce((sum, { values }) => sum + (values['waiting'] ?? 0), 0));
   }

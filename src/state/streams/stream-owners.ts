@@ -14,7 +14,11 @@ import { heldTable, streamsTable } from './opening/stream-rows.js';
  */
 const shrinkMs = 60_000;
 
-/** Returns the ids of the resources that may own a stream, derived from its name. */
+/**
+ * Returns the ids of the resources that may own a stream, derived from its name. The streams of a history are named
+ * `history.<name>.<purpose>` or `bridge.<name>.history`, and those of a bridge `bridge.<name>`, each with optional
+ * numeric suffixes. A partition adds `.part-<index>`.
+ */
 export function listOwnerIds(stream: string): readonly string[] {
   const whole = stream.replace(/\.part-\d+$/, '');
   const history = /^history\.(.+)\.[a-z]+(?:\.\d+-of-\d+)?$/.exec(whole) ?? /^bridge\.(.+)\.history$/.exec(whole);
@@ -71,6 +75,7 @@ export class StreamOwners {
     const nowMs = this.#clock.now();
     for (const [name, untilMs] of this.#shrinksUntilMs) if (untilMs < nowMs) this.#shrinksUntilMs.delete(name);
     const beginsToDrop = before.whenFull === 'refuse' && after.whenFull !== 'refuse';
+    // `texts` describes each limit that the change lowers.
     if (!this.#owners.isDiskLow() || (!beginsToDrop && findRetentionLoss(before, after).texts.length === 0)) return;
     this.#shrinksUntilMs.set(stream, nowMs + shrinkMs);
   }
@@ -87,6 +92,7 @@ export class StreamOwners {
 
   /** Implements `StateStore.usesReserve`: the state of a shrinking stream may use the disk reserve. */
   readonly usesReserve = (table: string, key: string): boolean => {
+    // The two tables of stream metadata are keyed by the stream's name. The other tables have it in their own name.
     const isRow = table === streamsTable || table === heldTable;
     const stream = isRow ? key : /^(?:consumers|positions|origins)\/(.+)/.exec(table)?.[1];
     return stream !== undefined && this.isShrinking(stream);
@@ -100,8 +106,8 @@ export class StreamOwners {
     const open: Logs['open'] = (name, options) => {
       if (!name.startsWith(logName(''))) return logs.open(name, options);
       const stream = name.slice(logName('').length);
-      // A history manages its own grace period, so that erasures stay immediate. It deletes by writing a commit, which
-      // may need the reserve.
+      // A history manages the grace period of its streams itself, so that erasures stay immediate. It deletes data by
+      // writing to its `commits` stream, which may therefore need the reserve.
       const part = /^history\..+\.(inbox|commits|young|days|hours)(?:\.part-\d+|\.\d+-of-\d+)?$/.exec(stream)?.[1];
       if (part !== undefined) {
         return logs.open(name, { ...options, usesReserve: () => part === 'commits' && this.isShrinking(stream) });
@@ -113,6 +119,7 @@ export class StreamOwners {
     return { open, list: () => logs.list(), remove: (name) => logs.remove(name) };
   }
 
+  /** Returns the limits from before the retention was lowered, or `undefined` if the stream is in no grace period. */
   #findGrace(stream: string): LogGrace | undefined {
     const limits = this.#owners.findEarlierLimits(listLimitingIds(stream));
     if (limits === undefined) return undefined;
@@ -121,6 +128,8 @@ export class StreamOwners {
     return {
       ...withoutUndefined({ ageMs: limits['ageMs'], bytes: limits['bytes'], records: limits['events'] }),
       isReadable,
+      // Trimming deletes the records that consumers have acknowledged. 0 means that the earlier limits retained none of
+      // those.
       allowsTrim: isReadable || limits['acknowledged'] === 0,
     };
   }

@@ -21,11 +21,17 @@ import type { StreamLeader } from './stream-leader.js';
 export interface RecorderParts {
   readonly bus: BusApi;
   readonly codec: Codec;
+  /** The name of this edge cluster, which recorded events carry. `undefined` unless this node is an edge. */
   readonly edge: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Raises health warnings. */
   readonly concerns: NodeHealth;
   readonly counts: StreamCounts;
+  /**
+   * The durable publisher, which delays the acknowledgement of a device report until the stream has it. Set only with
+   * replication.
+   */
   readonly sinks?: Sinks | undefined;
 }
 
@@ -33,6 +39,7 @@ export interface RecorderParts {
 const retryMs = 1000;
 /** The encoder for small values. All recorders can share it, because a log copies each value synchronously. */
 const smallValues = new SmallValueWriter();
+/** After this many large values in a row, the encoder for small values is tried only occasionally. */
 const largeInRowMax = 64;
 
 /** Returns true if the event itself is the problem, so that no stream could store it however much space it has. */
@@ -50,6 +57,7 @@ function isInvalidEventError(error: unknown): error is ClusterError {
  * (`#claim`), so that a device report is acknowledged only once the stream has stored it.
  */
 export class StreamRecorder {
+  /** The bus subscription that delivers the events. */
   readonly feed: RecorderFeed;
   readonly #leader: StreamLeader;
   readonly #parts: RecorderParts;
@@ -78,6 +86,7 @@ export class StreamRecorder {
   #clearWarning: (() => void) | undefined;
   #skippedLog: LimitedLog | undefined;
 
+  /** `early` is a subscription that this node started during a handover, before it became the leader. */
   constructor(leader: StreamLeader, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
     this.#leader = leader;
     this.#parts = parts;
@@ -204,6 +213,7 @@ export class StreamRecorder {
     return headers === noHeaders ? (this.#plainHead = head) : head;
   }
 
+  /** Extends the current loss back to `sinceMs`, and schedules an attempt to write its gap record. */
   #fail(sinceMs: number, error?: unknown): void {
     const { clock } = this.#parts;
     if (this.#failingSinceMs === undefined) this.#miss(sinceMs, error);
@@ -214,6 +224,7 @@ export class StreamRecorder {
       this.#cancelRetry = undefined;
       const isFull = !this.#leader.hasCapacity();
       const missedMs = this.#missedSinceMs;
+      // A full stream that already has its gap record gets no second one, so only schedule the next attempt.
       if (isFull && this.#gapAtLimit !== undefined && missedMs !== undefined) return this.#fail(missedMs);
       this.#gapAtLimit = isFull ? { sinceMs: missedMs, first: this.#leader.log.first } : undefined;
       this.#tryWriteMissed();
@@ -247,6 +258,8 @@ export class StreamRecorder {
     const sinceMs = this.#missedSinceMs;
     if (sinceMs === undefined) return;
     const missed = { sinceMs, untilMs: this.#parts.clock.wallMs() };
+    // These headers tell readers that no acknowledged device report is missing in the gap, because acknowledgements
+    // wait for this stream.
     const headers = this.#claim !== undefined && this.#leader.replicated !== undefined ? heldGapHeaders : {};
     const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
     this.#leader.write({ topic: '', head, value: new Uint8Array(0) });
@@ -255,6 +268,7 @@ export class StreamRecorder {
     void this.#watchGap(sinceMs);
   }
 
+  /** Ends the failure once the gap record is durable, unless a new loss has begun. */
   async #watchGap(sinceMs: number): Promise<void> {
     try {
       await this.#leader.stored();

@@ -12,8 +12,11 @@ import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './
 export function streamHandlers(local: LocalStreams, sinks?: Sinks): Omit<ServiceHandlers<StreamMethods>, 'whenKnown'> {
   return {
     append: async ({ stream, records, packed, beatOf, isBrief }) => {
+      // `packed` is a compact encoding of the records. If it cannot be read, nothing is stored and no results are
+      // returned.
       const given = packed === undefined ? records : findPackedRecords(packed);
       const results = given === undefined ? [] : await local.append(stream, given, { beatOf });
+      // With `isBrief`, the caller needs only the last receipt, unless a record failed.
       if (isBrief === true && !results.some((result) => 'error' in result)) return results.slice(-1).map(toSentResult);
       return results.map(toSentResult);
     },
@@ -97,6 +100,8 @@ async function handleMemberMessages(
   for (let next = await messages.next(); next.done !== true; next = await messages.next()) {
     const message = next.value;
     if (message.kind === 'request') port.request(message.count);
+    // `settled` is the last message of a member that leaves after it has reported on every event that its program has
+    // seen.
     if (message.kind === 'settled') port.leave(true);
     if (message.kind !== 'settle') continue;
     port.settle(message.settlements).then(

@@ -104,6 +104,10 @@ export const readOfTenant: TenantCall<StreamQuery, StreamItem> = {
   },
 };
 
+/**
+ * Converts the info of a stream to the tenant's names and topics, without `upstream`. Returns `undefined` if the stream
+ * is not the tenant's.
+ */
 function findOwnInfo({ upstream: _upstream, ...info }: StreamInfo, tenant: string): StreamInfo | undefined {
   const name = findOwnName(tenant, info.name);
   if (name === undefined) return undefined;

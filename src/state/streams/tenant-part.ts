@@ -3,7 +3,10 @@ import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart } from '../../host/tenant-part.js';
 import { searchStreams } from './api/search-streams.js';
 
-/** Adds the streams of tenants to the search for their data, including streams whose documents were deleted. */
+/**
+ * The contribution of streams to the tenants feature. When a node searches for the data that tenants have stored, this
+ * adds their streams, including those whose resource documents were deleted.
+ */
 export function extend(host: FeatureHost): TenantPart {
   return (search) => searchStreams(host, search, 'streams', findTenant);
 }

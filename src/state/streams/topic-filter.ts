@@ -81,7 +81,7 @@ export class TopicFilter {
     };
     while (cursor.move()) {
       const { sequence } = cursor;
-      // Records between two others may have been removed.
+      // Compaction may have removed records from the middle of a batch, so consecutive records can skip sequences.
       const isNext = sequence === first + count;
       const isSelected = this.matches(cursor.topic, sequence);
       if (!isSelected || !isNext) close();

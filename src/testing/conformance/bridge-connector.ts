@@ -9,6 +9,7 @@ import type { TestRunner, Waiter } from './suite.js';
 /** A node that has the connector, and an empty destination on a real server. */
 export interface BridgeEndFixture {
   readonly node: ClusterNode;
+  /** `rest()` lets a short time pass between two polls. */
   readonly waiter: Pick<Waiter, 'rest'>;
   /**
    * The fields of a bridge that forwards `/out/**`. Its `server` includes a port. If the fixture has `put`, the bridge
@@ -90,6 +91,7 @@ async function refusesOne(fixture: BridgeEndFixture): Promise<void> {
 
 async function findsBadMessage(fixture: BridgeEndFixture): Promise<void> {
   const { bridges } = fixture.node;
+  // The server fails every request that contains this arbitrary word.
   fixture.fail?.('puzzle');
   await bridges.start(bridge, fixture.fields);
   await Promise.all([bridges.send(bridge, '/out/0', { n: -1, text: 'puzzle' }), send(fixture, 0, 21)]);
@@ -97,10 +99,12 @@ async function findsBadMessage(fixture: BridgeEndFixture): Promise<void> {
   await until(fixture, (info) => hasError(info) || info.counters.dropped.refused === 1);
   await send(fixture, 21, 42);
   await expectStored(fixture, 42);
+  // `taken` counts all messages that the bridge accepted: 42 good ones and the bad one.
   await until(fixture, ({ counters }) => counters.dropped.refused === 1 && counters.taken === 43);
 }
 
 async function waitsForServer(fixture: BridgeEndFixture): Promise<void> {
+  // Every request contains the empty string, so all of them fail.
   fixture.fail?.('');
   await fixture.node.bridges.start(bridge, { ...fixture.fields, retry: { attempts: 1, backoff: '10ms' } });
   await send(fixture, 0, 42);
@@ -168,9 +172,11 @@ async function receives(fixture: BridgeEndFixture): Promise<void> {
     await node.bridges.stop(bridge);
   }
   assert.deepEqual([...got.values()], valuesOf(0, 3000));
+  // If the second start had received the first 1500 messages again, there would be 4500.
   assert.ok(count < 4500, 'the first messages were never acknowledged');
 }
 
+/** Creates test values. Their text has characters that break a connector with faulty escaping or encoding. */
 function valuesOf(start: number, end: number): { n: number; text: string }[] {
   return Array.from({ length: end - start }, (_, at) => ({ n: start + at, text: `锅炉 🔥 '); "?" $1 \\' \n,=` }));
 }
@@ -189,6 +195,9 @@ async function expectStored(fixture: BridgeEndFixture, count: number): Promise<v
   assert.deepEqual(sortByKey([...stored]), sortByKey(valuesOf(0, count).map((value) => [`id-${value.n}`, value])));
 }
 
+/**
+ * Groups entries by their topic. The sort is stable, so comparing the results checks only the order within each topic.
+ */
 function sortByKey(entries: [string, unknown][]): unknown[] {
   return entries.toSorted(
     ([, one], [, other]) => (Number(readField(one, 'n')) % keyCount) - (Number(readField(other, 'n')) % keyCount),

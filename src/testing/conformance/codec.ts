@@ -51,7 +51,11 @@ export function checkCodec(runner: TestRunner, name: string, make: () => Codec, 
   });
 }
 
-/** Further tests that every implementation of `LaneCodec` must pass. */
+/**
+ * Further tests that every implementation of `LaneCodec` must pass. A lane is an ordered stream of values to one peer.
+ * Its encoder may replace a recurring object shape by a definition, which the decoder must receive before the values
+ * that use it.
+ */
 export function checkLaneCodec(runner: TestRunner, name: string, make: () => LaneCodec): void {
   checkCodec(runner, name, make);
   runner.describe(`${name} on lanes`, () => {
@@ -167,6 +171,7 @@ function beyondJson(): readonly unknown[] {
   ];
 }
 
+/** Returns fewer than `lengthMax` random bytes, of which the first is below 4. */
 function drawBytes(random: Random, lengthMax: number): Uint8Array {
   return Uint8Array.from({ length: random.below(lengthMax) }, (_, index) =>
     index === 0 ? random.below(4) : random.below(256),

@@ -32,8 +32,9 @@ export interface ConnectionsFixture extends Waiter {
 }
 
 /**
- * Tests that every implementation of `Connections` must pass. `make` receives a short linger time for the one test that
- * waits for it. The other tests need a long one, because on a busy machine a short one would truncate their data.
+ * Tests that every implementation of `Connections` must pass. The linger time is how long a graceful end waits for the
+ * other side before the connection is destroyed. `make` receives a short one for the one test that waits for it. The
+ * other tests need a long one, because on a busy machine a short one would truncate their data.
  */
 export function checkConnections(
   runner: TestRunner,

@@ -66,6 +66,7 @@ const cases: Readonly<Record<string, (fixture: DeviceProtocolFixture) => void>> 
   'encodes a command so that the device that asked for it gets it and its reply comes back': (fixture) => {
     const { protocol, client, filters } = fixture;
     for (const [filter, device] of filters) {
+      // Skip the filters that are not for commands, and those without the single-level wildcard `+`.
       if (device === undefined || !filter.includes('+')) continue;
       const command: DeviceCommand = { id: 'k-1', name: 'fan', input: { on: true } };
       const sent = protocol.encode(device, command);

@@ -14,7 +14,10 @@ import type {
 } from '../../cluster/link/api.js';
 import type { Waiter } from './suite.js';
 
-/** Two nodes with a link between them, or about to have one, created for each test. */
+/**
+ * Two nodes with a link between them, or about to have one, created for each test of the `Links` suite. A link is the
+ * one connection between two nodes, and multiplexes RSocket streams.
+ */
 export interface LinksFixture extends Waiter {
   readonly left: Links;
   readonly right: Links;
@@ -29,7 +32,7 @@ export interface LinksFixture extends Waiter {
   stop(): Promise<void>;
 }
 
-/** The two sides, with helper functions for the tests. */
+/** The two sides of a link, with the helper functions that the tests of `checkLinks` use. */
 export class LinkPair {
   readonly fixture: LinksFixture;
   /** Number of streams that the acceptors of `incoming` have received. */
@@ -43,6 +46,7 @@ export class LinkPair {
     return this.fixture.until(condition);
   }
 
+  /** Lets a short time pass, long enough for an unwanted event to happen. */
   rest(): Promise<void> {
     return this.fixture.rest();
   }
@@ -100,7 +104,10 @@ export class LinkPair {
     return opened;
   }
 
-  /** Sends what `next` returns, as credit allows, and completes when it returns `undefined`. */
+  /**
+   * Sends what `next` returns, as credit (the number of items that the receiver has requested) allows, and completes
+   * when it returns `undefined`.
+   */
   produce(incoming: IncomingStream, next: () => Uint8Array | undefined): StreamSink {
     const { stream } = incoming;
     let isDone = false;
@@ -128,7 +135,7 @@ export interface OpenedStream {
   first: string;
 }
 
-/** A sink that records every callback. */
+/** A sink, which is the set of callbacks that receives one side of a stream. This one records every callback. */
 export class RecordingSink implements StreamSink {
   readonly events: string[] = [];
   readonly lengths: number[] = [];

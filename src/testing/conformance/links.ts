@@ -5,7 +5,13 @@ import { streamErrorCodes } from '../../cluster/link/api.js';
 import { type LinksFixture, LinkPair, pattern, RecordingSink, request, formatPayload } from './link-pair.js';
 import { describeCases, type TestRunner, useFixture } from './suite.js';
 
-/** Tests that every implementation of `Links` must pass. */
+/**
+ * Tests that every implementation of `Links` must pass. A link is the one connection between two nodes, and multiplexes
+ * RSocket streams. Credit is the number of items that a side may still send.
+ *
+ * A `RecordingSink` records the callbacks of a stream as strings, an item as `next <metadata>|<data>`. `pair.rest()`
+ * lets a short time pass, long enough for an unwanted event to happen.
+ */
 export function checkLinks(runner: TestRunner, name: string, make: () => Promise<LinksFixture>): void {
   describeCases(runner, `${name} as links`, cases, async (check, title) =>
     useFixture(await make(), async (fixture) => {

@@ -13,7 +13,13 @@ export interface LogsFixture extends Waiter {
   stop(): Promise<void>;
 }
 
-/** Tests that every implementation of `Logs` must pass on a healthy disk. */
+/**
+ * Tests that every implementation of `Logs` must pass on a healthy disk.
+ *
+ * `first` is the oldest sequence of a log, `end` follows its last stored record, and `next` is the sequence of the next
+ * append. `life` is its generation, which grows when it is reopened or truncated. A hold protects the records from a
+ * sequence on against deletion. Records are compared as strings of the form `<sequence> <topic> [<headers>] <value>`.
+ */
 export function checkLogs(runner: TestRunner, name: string, make: () => Promise<LogsFixture>): void {
   describeCases(runner, `${name} as logs`, cases, async (check) =>
     useFixture(await make(), (fixture) => fixture.settle(check(fixture.logs, fixture))),
@@ -183,7 +189,8 @@ const cases: Readonly<Record<string, Case>> = {
     const [early, late] = [log.read(1), log.read(1)];
     await early.next(2000);
     const hold = log.hold(150);
-    // The counts are ranges, because only whole files are cleaned, and the last file is still being written.
+    // Clean twice: first while the hold protects the records from 150 on, and then without it. The expected numbers of
+    // remaining records are ranges, because only whole files are cleaned, and the last file is still being written.
     for (const [min, max] of [
       [151, 180],
       [4, 30],

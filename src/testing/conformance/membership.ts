@@ -17,7 +17,11 @@ export interface MembershipFixture extends Waiter {
   stop(): Promise<void>;
 }
 
-/** Tests that every implementation of `Membership` must pass. */
+/**
+ * Tests that every implementation of `Membership` must pass. A member's epoch identifies one run of its process (a
+ * "life" in the titles), and its incarnation grows with each change within that run. A digest is the revision and hash
+ * of a replicated table, which members exchange. Evidence is what the links report about the liveness of a peer.
+ */
 export function checkMembership(runner: TestRunner, name: string, make: () => Promise<MembershipFixture>): void {
   describeCases(runner, `${name} as a membership`, cases, async (check) => useFixture(await make(), check));
 }

@@ -10,7 +10,10 @@ import type {
 } from '../../features/devices/api/device.js';
 import { describeCases, type TestRunner, useFixture, type Waiter } from './suite.js';
 
-/** A component that was not started, and devices that can reach it. */
+/**
+ * A component that was not started, and devices that can reach it. A network component is a server for one transport,
+ * such as MQTT or CoAP, that passes connected devices to its owner.
+ */
 export interface NetworkComponentFixture extends Waiter {
   readonly component: NetworkComponent;
   /** A second component for the same address. */
@@ -22,6 +25,7 @@ export interface NetworkComponentFixture extends Waiter {
 
 /** The device's end of a connection. */
 export interface DeviceSide {
+  /** Sends a message. */
   say(topic: string, payload: Uint8Array): void;
   /**
    * Subscribes to a filter, and advances time until the result is known. Resolves with true if the subscription was

@@ -1,3 +1,9 @@
+/**
+ * The conformance suite of `Placement`, which assigns each key to one owner node. A _role_ is a namespace of keys that
+ * nodes join with a handler. Its keys are hashed into _slots_, and each slot is owned by one node, which stores its
+ * records and handles the calls for its keys.
+ */
+
 import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { ClusterError } from '../../base/errors.js';
@@ -27,6 +33,7 @@ export interface PlacementFixture extends Waiter {
 interface Joined {
   readonly fixture: PlacementFixture;
   readonly roles: readonly CheckedRole[];
+  /** The role on the node that owns the key `k`. */
   readonly owner: CheckedRole;
   /** For each node, the slots that are loaded and not released. */
   readonly loaded: readonly ReadonlySet<number>[];

@@ -92,6 +92,7 @@ export class RegistryTest {
     }
   }
 
+  /** Wraps a backend, so that its session calls fail while the client's name is in `silent`. */
   #silenceable(name: string, backend: RegistryBackend): RegistryBackend {
     const call = <T>(run: () => Promise<T>): Promise<T> =>
       this.silent.has(name) ? Promise.reject(new ClusterError('unavailable', 'cut off by the test')) : run();

@@ -145,6 +145,7 @@ const sessionCases: Cases = {
     }
     await b.delete('/e/deleted');
     const session = await b.session();
+    // From now on, the session calls of `b` fail, so its session expires.
     test.silent.add('b');
     await test.until(async () => (await a.children('/e')).length === 0);
     assert.equal(session.isValid, false);
@@ -272,6 +273,8 @@ const loadCases: Cases = {
     } finally {
       await test.repeat(() => load.stop(a));
     }
+    // Wait until the watchers of the load have seen all its writes. `judge` then returns the violations of
+    // linearizability.
     await test.until(() => load.isWatched);
     assert.deepEqual(load.judge(), []);
   },

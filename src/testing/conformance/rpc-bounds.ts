@@ -72,6 +72,7 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
 
   'takes as many bytes of headers as it says, and no more': async (fixture) => {
     const { client, runs } = await serve(fixture);
+    // Names and values may have 8192 bytes of UTF-8 together, and `é` takes two.
     const largest = { a: 'é'.repeat(4095), b: '' };
     assert.deepEqual(await fixture.settle(client.headers(undefined, { headers: largest })), largest);
     const many = Object.fromEntries(Array.from({ length: 64 }, (_, index) => [`${index + 10}`, 'é'.repeat(63)]));

@@ -76,10 +76,15 @@ interface CallInfo {
 
 /** Serves `sample` on the second node, records what its handlers do, and provides a client on the first node. */
 export class SampleServer {
+  /** The inputs of the `note` calls. */
   readonly notes: string[] = [];
+  /** The inputs of the `hang` and `endless` calls that were cancelled. */
   readonly aborted: string[] = [];
+  /** The inputs of the `once` calls. */
   readonly runs: string[] = [];
+  /** The items that `lossy` streams, which the test emits. */
   readonly source: Subject<number> = new Subject();
+  /** Number of items that `endless` has yielded. */
   produced = 0;
   /** Total credit that the source of `credited` has been granted. */
   asked = 0;
@@ -105,6 +110,7 @@ export class SampleServer {
         return input;
       },
       bytes: (input) => input.toReversed(),
+      // 13 produces an output that the schema rejects.
       checked: (input) => (input === 13 ? -1 : input + 1),
       fail: (input) => {
         if (input === 'plain') throw new TypeError('the handler broke', { cause: new RangeError('too far') });

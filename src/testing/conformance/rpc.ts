@@ -6,7 +6,12 @@ import { collect, expectCode, rejected, type RpcFixture } from './rpc-fixture.js
 import { sample, SampleServer } from './rpc-sample-server.js';
 import { describeCases, type TestRunner } from './suite.js';
 
-/** Tests that calls work over an implementation of `Links`. */
+/**
+ * Tests that calls work over an implementation of `Links`. Node `one` calls the `sample` service of node `two`.
+ *
+ * `settle` advances time until a promise settles, and `rest` lets a short time pass. Credit is the number of items that
+ * the consumer of a stream lets the producer send ahead.
+ */
 export function checkRpc(runner: TestRunner, name: string, make: () => Promise<RpcFixture>): void {
   describeCases(runner, `calls over ${name}`, cases, async (check) => {
     const fixture = await make();
@@ -94,6 +99,7 @@ const cases: Readonly<Record<string, Case>> = {
     const input = await settle(rejected(client.checked(-5)));
     assert.deepEqual([input.code, mayHaveRun(input)], ['invalid-value', false]);
     assert.deepEqual(input.details, [{ path: 'celsius', message: 'must be positive' }]);
+    // The handler returns an invalid output for 13.
     const output = await settle(rejected(client.checked(13)));
     assert.deepEqual([output.code, mayHaveRun(output)], ['invalid-value', true]);
   },
@@ -188,6 +194,7 @@ const cases: Readonly<Record<string, Case>> = {
     for (let next = await settle(items.next()); next.done !== true; next = await settle(items.next())) {
       got.push(next.value);
     }
+    // The credit covers the first two items, and the handler's buffer keeps the newest four.
     assert.deepEqual(got, [1, 2, 17, 18, 19, 20]);
   },
 

@@ -15,7 +15,10 @@ export interface SessionOwnerFixture extends Waiter {
   readonly owner: SessionOwner;
 }
 
-/** Tests that every owner of MQTT sessions must pass. */
+/**
+ * Tests that every owner of MQTT sessions must pass. The owner is the part that an MQTT server asks whether to accept a
+ * connecting client, and that tracks which client has which id.
+ */
 export function checkSessionOwner(runner: TestRunner, name: string, make: () => SessionOwnerFixture): void {
   describeCases(runner, `${name} as an owner of sessions`, cases, (check) => check(make()));
 }

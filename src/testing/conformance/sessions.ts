@@ -4,8 +4,9 @@ import type { DeviceClient, DeviceRef, Sessions } from '../../features/devices/a
 import { describeCases, type TestRunner } from './suite.js';
 
 /**
- * Tests that every table of sessions must pass. Each test gets an empty table for 5,000 sessions, 100 for each
- * client.
+ * Tests that every table of sessions must pass. A session binds a device to the client (connection) that currently
+ * speaks for it, and its epoch is a number that grows with each new session. Each test gets an empty table for 5,000
+ * sessions, 100 for each client.
  */
 export function checkSessions(runner: TestRunner, name: string, make: () => Sessions): void {
   describeCases(runner, `${name} as a table of sessions`, cases, (check) => check(make()));

@@ -98,6 +98,7 @@ export async function exploreFaults(
   searches += 1;
   try {
     await loadFeatures([...features, rsocketLogins]);
+    // A plan is the seed, steps and faults of one run. The first run has no faults, unless it is a replay.
     const first = await run(replay ?? { seed: 0, steps: drawSteps(new SeededRandom(0), steps), faults: [] }, []);
     if (replay !== undefined) return explored;
     assertSomeStepDone(first);
@@ -110,6 +111,7 @@ export async function exploreFaults(
     return explored;
   } finally {
     searches -= 1;
+    // The async context storage of calls is shared by all searches, so only the last one ends it.
     if (searches === 0) endCallStorage();
   }
 }
@@ -130,6 +132,7 @@ function assertSomeStepDone({ stepsDone, stepErrors }: RunResult): void {
  * timeline for the report), and returns the error to throw.
  */
 async function explain(found: RunResult, failure: Failure, settings: RunSettings, isReplay: boolean): Promise<unknown> {
+  // A final failure does not depend on the plan, so there is nothing to shrink.
   if (failure.isFinal === true) return failure.error;
   const runAgain = (plan: Plan, recordsStory = false): Promise<RunResult> =>
     new ProgramRun(plan, { ...settings, recordsStory }).run();

@@ -20,7 +20,9 @@ export interface ExternalsHooks {
   takesFault(node: string, kind: 'lose' | 'refuse'): boolean;
   /** Adds a line to the story, which is the timeline that is printed for a failed run. */
   record(describe: () => Omit<StoryLine, 'atMs'>): void;
+  /** Reports that a process of the program is doing something, which may trigger a check or a fault. */
   onActivity(owner: SimProcess): void;
+  /** Reports an error that a fake has thrown. */
   onThrown(system: string, error: unknown): void;
 }
 
@@ -118,6 +120,7 @@ export class ExternalSystems {
    */
   #send(call: ExternalCall): Promise<unknown> {
     const { owner, place, system } = call;
+    // `world` is the pseudo-process of the test itself, whose timers survive the death of any node.
     const { clock, random } = this.#time.world;
     // The delay is constant per node and system, so that a fault still hits the same moment when a plan is shrunk.
     const delayMs = 1 + random.fork(`${owner.name} to ${system}`).below(10);

@@ -23,7 +23,10 @@ export const faultKinds: readonly FaultKind[] = ['kill', 'restart', 'power', 'pa
 /** The node name of a power failure that affects all nodes. */
 export const allNodes = '*';
 
-/** A planned fault. Times are whole milliseconds, and `atMs` counts from the end of the setups. */
+/**
+ * A planned fault that begins at `atMs` and lasts `forMs`. Times are whole milliseconds, and `atMs` counts from the
+ * moment when all nodes have been set up.
+ */
 export interface Fault {
   readonly kind: FaultKind;
   readonly node: string;
@@ -56,6 +59,8 @@ export function drawSteps(random: Random, count: number): Step[] {
  * registry session and most deadlines.
  */
 export function drawFault(random: Random, kind: FaultKind, node: string, atMs: number): Fault {
+  // `lose` is always long: its duration is that of the partition that withholds the response. `refuse` affects one
+  // call, and has no duration.
   const isLong = kind === 'lose' || random.below(2) === 0;
   const forMs = kind === 'refuse' ? 0 : isLong ? 12_000 + 1000 * random.below(24) : 100 + 100 * random.below(30);
   return { kind, node: kind === 'power' && random.below(2) === 0 ? allNodes : node, atMs, forMs };
@@ -88,8 +93,8 @@ export function parsePlan(text: string): Plan {
 }
 
 /**
- * Removes faults and steps for as long as the plan still fails. The result is minimal: no single fault or step can be
- * removed from it.
+ * Removes faults and steps for as long as the plan still fails, first in large chunks and then in ever smaller ones.
+ * The result is minimal: no single fault or step can be removed from it. `names` are the nodes of the program.
  */
 export async function shrinkPlan(
   first: Plan,

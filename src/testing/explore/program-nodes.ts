@@ -69,6 +69,7 @@ export class ProgramNodes {
         this.#processes.set(name, this.#time.createProcess(name, clock));
         return this.#processOf(name).clock;
       },
+      // Track whose event is running, so that the program's timers and calls are attributed to this process.
       onEvent: () => (this.#time.running = this.#processOf(name)),
     });
     Object.assign(machine, { connections: this.#endDialsAtKill(name, machine.connections) });
@@ -111,6 +112,7 @@ export class ProgramNodes {
       else if (kind === 'pause') {
         this.#hooks.record(name, `is paused for ${forMs / 1000} s${waiting}`, true);
         this.#cluster.network.machine(name).loop.pause(forMs);
+        // The pause ends by itself. The empty timer only extends `busyUntilMs`.
         this.#later(forMs, () => undefined);
       } else {
         this.#hooks.record(name, `${kind === 'kill' ? 'is killed' : 'loses its power'}${waiting}`, true);
@@ -140,6 +142,7 @@ export class ProgramNodes {
     faults.isolate(name);
     this.#later(forMs, () => {
       this.#cut.splice(this.#cut.indexOf(name), 1);
+      // `heal` ends all partitions, so restore those that are still active.
       faults.heal();
       for (const other of this.#cut) faults.isolate(other);
     });
@@ -182,6 +185,7 @@ export class ProgramNodes {
     void this.setUp(name, () => this.#cluster.start(name, this.#hooks.optionsOf(name)));
   }
 
+  /** Schedules `run`, and extends `busyUntilMs` until then. */
   #later(delayMs: number, run: () => void): void {
     this.#busyUntilMs = Math.max(this.#busyUntilMs, this.#time.nowMs + delayMs);
     this.#time.at(this.#time.nowMs + delayMs, run);

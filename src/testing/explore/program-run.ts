@@ -86,6 +86,7 @@ export class ProgramRun implements Sandboxed {
   readonly #plan: Plan;
   readonly #settings: RunSettings;
   readonly #cluster: SimCluster;
+  /** Redirects the program's timers, clocks and random numbers to the simulation, and detects real I/O. */
   readonly #sandbox = new Sandbox(this);
   readonly #random: Random;
   /** All faults scheduled so far, both from the plan and drawn. */
@@ -240,6 +241,8 @@ export class ProgramRun implements Sandboxed {
     const { options = {}, nodes } = this.#test;
     const givenTo = (one: string): NodeOptions => (typeof options === 'function' ? options(one) : options);
     const given = givenTo(name);
+    // Unless the test configures a registry, the client hosts it, because no fault hits the client. The client needs a
+    // data directory only if it takes part in replication (`copies`).
     const isVoter = name === clientName && Object.keys(nodes).every((one) => givenTo(one).registry === undefined);
     return {
       ...((name !== clientName || given.copies !== undefined) && { data: '/data' }),
@@ -250,6 +253,7 @@ export class ProgramRun implements Sandboxed {
     };
   }
 
+  /** Plans up to two faults shortly after random steps, and enables the aimed faults. */
   #drawFaults(names: readonly string[], steps: readonly Step[], lastMs: number): void {
     const kinds = this.#settings.drawn ?? [];
     if (kinds.length === 0) return;
@@ -281,6 +285,7 @@ export class ProgramRun implements Sandboxed {
     }
     const [aim, random] = [this.#aim, this.#random];
     const nowMs = this.time.nowMs - (this.#startMs ?? 0);
+    // `world` is the pseudo-process of the test itself, whose activity triggers no fault.
     const isOfTest = owner === this.time.world;
     if (aim.left === 0 || nowMs > aim.untilMs || isOfTest || random.below(aim.oneIn) > 0) return;
     aim.left -= 1;
@@ -385,6 +390,7 @@ export class ProgramRun implements Sandboxed {
     return createLogger((level, text, fields) => {
       logger[level](text, fields);
       if (level === 'error' || level === 'warn') this.time.stayAwake();
+      // Only the log entries about a failed handler have this field.
       if (fields['handlerStack'] === undefined) return;
       const isWrapped = readField(fields['error'], 'code') === 'handler-failed';
       const error = isWrapped ? readField(fields['error'], 'cause') : fields['error'];

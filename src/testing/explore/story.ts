@@ -34,6 +34,7 @@ export function formatStory(lines: readonly StoryLine[]): string {
   const width = lines.reduce((max, { node }) => Math.max(max, node.length), 0);
   return lines
     .flatMap(({ atMs, node, text, place, isFault }, index) => {
+      // Replace each run of omitted lines with one ellipsis.
       if (!isShown(index)) return index === 0 || isShown(index - 1) ? ['       ...'] : [];
       const time = `${(atMs / 1000).toFixed(3)} s`.padStart(9);
       return `${isFault === true ? '!' : ' '}${time}  ${node.padEnd(width)}  ${text}${place === undefined ? '' : `  (${place})`}`;
@@ -66,6 +67,7 @@ export function findSourceLine(error: unknown = createDeepError()): string | und
   return place === undefined ? undefined : relative('.', place);
 }
 
+/** Creates an error with a long stack trace, because the program's frame may be far below those of scalebus. */
 function createDeepError(): Error {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 50;

@@ -65,13 +65,16 @@ export interface StreamMetadata extends StreamIdentity {
 /** The status of the leader (`home`). */
 export interface LeaderStatus extends TermHistory, FollowerNames {
   readonly kind: 'home';
-  /** Earlier releases omit this field. */
+  /**
+   * True if the stream is strict: the registry names its leader, so that it never has two. Earlier releases omit this
+   * field.
+   */
   readonly isStrict?: boolean;
   /** The id of the stream. Earlier releases omit it. */
   readonly id?: string;
 }
 
-/** The status of a replica that is not the leader. Earlier releases send only the history. */
+/** The status of a replica that is not the leader (`holder` on the wire). Earlier releases send only the history. */
 export interface WaitingStatus extends TermHistory {
   readonly kind: 'holder';
   readonly id?: string;
@@ -149,8 +152,8 @@ export interface ReplicationUpdate {
   /** The oldest record that the leader shows to readers. During a grace period, `batches` may have older ones. */
   readonly first: number;
   /**
-   * Records before this sequence are no longer needed. It is below `first` if limits or a full disk made the leader
-   * delete more, or if records are hidden. Earlier releases omit it.
+   * The follower may delete the records before this sequence. It is below `first` if records are hidden, or if the
+   * leader has deleted records only because of its limits or a full disk. Earlier releases omit it.
    */
   readonly released?: number;
   /**
@@ -183,12 +186,15 @@ export interface MergeOffer {
   readonly batches: readonly LogBatch[];
 }
 
-/** The request of a stopping leader that its follower subscribe to the topics of the stream. */
+/**
+ * The request of a stopping leader that its follower subscribe to the topics of the stream. A stream with topics
+ * _records_ their events from the bus. The follower takes that recording over without a gap, by means of marker events.
+ */
 export interface StandbyRequest {
   readonly stream: string;
   /**
-   * The topic of the markers. Each member publishes one such event, and the follower records that member's events after
-   * it. Each handover has its own topic.
+   * The topic of the markers. Each cluster member publishes one marker event. The old leader records that member's
+   * events before the marker, and the follower those after it. Each handover has its own topic.
    */
   readonly marker: string;
 }

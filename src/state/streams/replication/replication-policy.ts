@@ -18,13 +18,14 @@ type Rebalance =
   | { readonly kind: 'follower'; readonly to: string; readonly from: string };
 
 /**
- * A stream is idle if no writer has waited for it within this time (decision 122). An idle stream keeps its degraded
- * replicas, because each file is a stream, and each change costs a write to the registry.
+ * A stream is idle if no writer has waited for it within this time. An idle stream does not replace replicas on
+ * degraded nodes, because each replacement costs a write to the registry (decision 122), and there can be very many
+ * idle streams: each stored file is one.
  */
 export const idleMs = 600_000;
 /**
- * The registry counts as available for this time after its last response. The time spans two checks of a degraded
- * leader.
+ * The registry counts as available for this time after its last response. A degraded leader queries the registry twice
+ * within this time.
  */
 const registryFreshMs = 1000;
 /**
@@ -38,7 +39,8 @@ const ranks = { preferredLeader: 0, ordinary: 1, movingAway: 2 };
 /**
  * Decides which nodes should follow a stream, and to which of them the leader should hand over. `ReplicaSet` carries
  * the decisions out. A _receipt_, the acknowledgement of an append, waits for all in-sync followers, and only a
- * _complete_ follower, which has caught up, can be listed as in sync.
+ * _complete_ follower, which has caught up, can be listed as in sync. A _strict_ stream stores that list in the
+ * registry.
  *
  * A wrong choice costs time, but breaks no invariant of `InSyncList`. Normally `FollowerChoice` spreads `copies - 1`
  * followers over zones and hosts. Four situations change that:
@@ -55,6 +57,7 @@ const ranks = { preferredLeader: 0, ordinary: 1, movingAway: 2 };
  *   its start.
  */
 export class ReplicationPolicy {
+  /** The leader on this node. Its `held.row` is the stored metadata of the stream. */
   readonly #leader: Leadership;
   readonly #followers: ReadonlyMap<string, Follower>;
   readonly #inSync: InSyncList;
@@ -98,7 +101,8 @@ export class ReplicationPolicy {
   /** True if receipts may be issued without a follower. */
   get allowsAlone(): boolean {
     if (this.#leader.strict !== undefined) return false;
-    // A stream that is getting its first follower has relied on one disk until now, so it loses nothing.
+    // `isGrowing`: the stream is getting its first follower. It has relied on one disk until now, so it loses nothing.
+    // `isExhausted`: there is no candidate for a follower, or all have failed.
     return this.#leader.held.row.isGrowing === true || this.desiredCount === 0 || this.#choice.isExhausted;
   }
 
@@ -108,6 +112,7 @@ export class ReplicationPolicy {
 
   /** The in-sync follower that should take over because it is a preferred leader. */
   get preferredLeader(): string | undefined {
+    // A handover must wait until the in-sync list is stored.
     if (this.#inSync.state !== 'stored') return undefined;
     return this.#preferred.nodes.find((name) => this.#inSync.names.includes(name));
   }
@@ -123,6 +128,7 @@ export class ReplicationPolicy {
     const { stream } = this.#leader.held.row;
     // If this node has work that only the leader can do, the target must be able to continue it.
     const able = directory.isPreferredLeader(stream) ? directory.findPreferredLeaders(stream) : names;
+    // `isCurrent` is false for a node that runs an older release.
     const electable = this.#choice.candidates().filter(({ name, isCurrent }) => isCurrent && names.includes(name));
     return electable.find(({ name }) => able.includes(name) && (this.isLeaderAvoided || name === planned))?.name;
   }
@@ -162,6 +168,7 @@ export class ReplicationPolicy {
     this.#rebalance = { kind: 'none' };
     if (move === undefined) return;
     const { from, to } = move;
+    // A move with `from` replaces that follower. A move without it makes `to` the leader.
     if (from !== undefined) {
       if (clock.now() >= this.#moveRetryAtMs) this.#rebalance = { kind: 'follower', from, to };
       return;
@@ -176,8 +183,10 @@ export class ReplicationPolicy {
     }
   }
 
+  /** Called when this node begins to shut down. */
   noteLeaving(): void {
-    // A node of an earlier release would misread a term with two followers.
+    // Leaving adds a second follower, which a node of an earlier release would misread. So it applies only if all nodes
+    // are current.
     this.#isLeaving = findMissingCapability(this.#parts.dataNodes(), ({ isCurrent }) => isCurrent).length === 0;
     this.#rebalance = { kind: 'none' };
   }
@@ -276,6 +285,7 @@ export class ReplicationPolicy {
   }
 
   #findNode({ sender: { node } }: Follower): DataNode | undefined {
+    // The epoch changes when a node restarts, so a restarted node is not found.
     return this.#parts.dataNodes().find(({ name, epoch }) => name === node.name && epoch === node.epoch);
   }
 }

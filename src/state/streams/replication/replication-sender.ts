@@ -18,8 +18,8 @@ import type { HeldStream } from './held-stream.js';
 const longTimeoutMs = 15_000;
 
 /**
- * The highest `next` that a follower can have. This is `first` if a full disk has deleted a file before its sync ended,
- * because the follower then skips to `first`.
+ * The highest `next` that a follower can have, which is normally `end`, the end of the stored records. A full disk can
+ * delete a file before its sync has finished, so that `first` is above `end`. The follower then skips to `first`.
  */
 export function sendableEnd({ first, end }: Log): number {
   return Math.max(first, end);
@@ -39,10 +39,12 @@ export class ReplicationSender {
   next = 0;
   /** The counter of state changes that the follower has stored; -1 before the first update. */
   revision = -1;
+  /** The leader's local replica: its log, and its stored metadata (`row`). */
   readonly #held: HeldStream;
   readonly #state: ConfirmedState;
   readonly #parts: ReplicationParts;
   readonly #session: string;
+  /** The state changes that are not sent yet, by key. `#state` fills it, once it is registered in `collectors`. */
   readonly #changes = new Map<string, StateChange>();
   #reader: LogReader | undefined;
   /**
@@ -89,7 +91,7 @@ export class ReplicationSender {
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
     const start = await this.#beginCall(hasLongTimeout).open(format === 1 ? request : { ...request, format });
     this.#longCallStartMs = undefined;
-    // Such a follower would count towards the receipts of records that it never received.
+    // A follower that is ahead would count as having the leader's next records, although it never received them.
     if (start.next > sendableEnd(this.#held.log)) {
       throw new ClusterError('conflict', `node ${this.node.name} has more records of stream ${stream} than its leader`);
     }
@@ -106,7 +108,8 @@ export class ReplicationSender {
     const batches = this.next < log.end ? await (this.#reader ??= this.#openReader()).next(updateBytes) : [];
     const next = batches.at(-1)?.next ?? this.next;
     invariant(next <= sendableEnd(log), 'that a follower gets only records that the leader has stored');
-    // Wait until the terms are stored. A term that only a follower has would give the same records two identities.
+    // Wait until the terms are stored, and repeat if they change meanwhile. If a crash left a term only on the
+    // follower, the two nodes would assign the same records to different terms.
     for (let stored = this.#terms; stored !== this.#held.row.terms;) {
       stored = this.#held.row.terms;
       await this.#parts.store.stored();
@@ -120,7 +123,8 @@ export class ReplicationSender {
       stream,
       session: this.#session,
       first,
-      // Exclude hidden records. A follower would delete them as released, although the leader still has them.
+      // The follower may delete the records before `released`. Keep it below the hidden records, which the leader still
+      // has.
       released: Math.min(this.#held.released, firstRetainedOf(log)),
       grace,
       batches,

@@ -35,6 +35,7 @@ export class SpaceSearch {
   readonly #parts: ReplicationParts;
   readonly #listFollowers: () => Followers;
   #result: SearchResult | undefined;
+  /** Since when every search has found no target, but might still succeed. */
   #openSinceMs: number | undefined;
   #isSearching = false;
 
@@ -68,9 +69,12 @@ export class SpaceSearch {
     return result !== undefined && this.#parts.clock.now() - result.atMs < resultAgeMaxMs ? result : undefined;
   }
 
+  /** Queries the other replicas for free space, and stores the outcome in `#result`. */
   async #search(): Promise<void> {
     const { self, clock } = this.#parts;
     const { complete, able } = this.#listFollowers();
+    // Also query the nodes of the last term (period of leadership) that had a follower (`copy`). They may be offline or
+    // behind now. The eligible nodes come first in `names`, so that their indexes match those of `spaces`.
     const last = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
     const partners = last === undefined ? [] : replicasOfTerm(last);
     const names = [...able, ...partners.filter((name) => name !== self && !complete.includes(name))];

@@ -1,7 +1,8 @@
 /**
  * The rules by which a replica decides whether to take over a stream. `StreamReplica` applies them to its own state and
- * to the responses of the other nodes. For a strict stream, `StrictEntry` makes the final decision in the registry. A
- * _term_ is a period with one leader and the same followers, so the nodes of the last term may have the newest records.
+ * to the responses of the other nodes. A _strict_ stream names its leader in the registry, where `StrictEntry` makes
+ * the final decision. A _term_ is a period with one leader and the same followers, so the nodes of the last term may
+ * have the newest records. A record is _confirmed_ when all in-sync replicas have it.
  */
 import type { Logger } from '../../../base/logger.js';
 import type { ReplicationParts } from './replication-context.js';
@@ -10,6 +11,7 @@ import type { OtherReplicas } from './other-replicas.js';
 
 /** A replica's knowledge of its own state. */
 export interface Standing {
+  /** The local replica: its log, and its stored metadata (`row`). */
   readonly held: HeldStream;
   /** True if the replica was an in-sync follower with every confirmed record at its last update. */
   readonly hasAll: boolean;
@@ -33,7 +35,8 @@ export function isNextLeader(standing: Standing, others: OtherReplicas, isPatien
  */
 function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logger: Logger): boolean {
   const { ids, offline, higherRanked } = others;
-  // Corruption may have destroyed the terms that name the other replicas.
+  // `ids` are the replicas that other nodes have reported. If there are none, a corrupt replica still waits, because
+  // the corruption may have destroyed the terms that name the other replicas.
   if (mayWait && held.isDamaged && ids.length === 0) return false;
   if (higherRanked.length > 0) return false;
   if (hasAll || offline.length === 0) return true;
@@ -49,8 +52,10 @@ export function isReplaceableFollower(
   { self, directory, dataNodes }: ReplicationParts,
 ): boolean {
   const place = directory.find(stream);
+  // `present`: the leader (`home`) is online. `copies` are its in-sync followers.
   if (place?.present !== true || place.copies?.includes(self) !== true) return false;
   return dataNodes().some(({ name, isLeaving, isCurrent }) => {
+    // A node of an older release (not `isCurrent`) can store only storage format 1.
     return name !== place.home && !isLeaving && (isCurrent || format === 1);
   });
 }
@@ -66,6 +71,8 @@ export function shouldDepose(
   { degraded, directory }: ReplicationParts,
 ): boolean {
   const { strict, topics } = row.definition;
+  // `isProven`: this replica has had every confirmed record at some time since its start, so its disk is not an old
+  // backup.
   if (strict !== true || topics !== undefined || !isProven || !degraded.isUnresponsive(leader)) return false;
   // If only the old leader has work that needs the stream, the stream would move straight back.
   return directory.isPreferredLeader(row.stream) || !directory.findPreferredLeaders(row.stream).includes(leader);
@@ -76,6 +83,8 @@ export function shouldDepose(
  * that a returning replica submits its additional records instead of truncating them.
  */
 export function mayMissRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
+  // No other replica has responded, or a node that may have all confirmed records has not reported a replica.
   const isAlone = ids.length === 0 || missing.length > 0;
+  // `hasLostEnd`: the end of the local log was found to be incomplete. `isDamaged`: the replica is corrupt.
   return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAll));
 }

@@ -16,13 +16,16 @@ interface Run {
 /**
  * Deduplicates a merge on the leader. After a network partition, a returning replica submits its records from `fork`
  * on, the first sequence at which the two logs differ. This class selects those that the stream does not have yet. Both
- * sides can have the same record: from an edge, from a writer that repeated an id, or from an earlier merge.
+ * sides can have the same record: from an edge cluster that sent it to both, from a writer that repeated an id, or from
+ * an earlier merge.
  *
  * A record is identified by its _origin_: the source log from which it was collected, or else the term (period of
- * leadership) in which it was written, together with its sequence there.
+ * leadership) in which it was written, together with its sequence there. An origin's `life` is the generation of the
+ * source log, or 0 if the origin is a term.
  */
 export class StreamMerger {
   readonly fork: number;
+  /** The index of the ids that writers have given to the newest records. */
   readonly ids: RecentIds;
   /**
    * Resolves when the log has been scanned from the fork on. Records that are appended meanwhile or later must be
@@ -65,6 +68,7 @@ export class StreamMerger {
    */
   select(batch: RecordBatch, terms: readonly Term[]): readonly NewBatch[] {
     const { origin, timeMs } = batch;
+    // Adding this offset to a sequence of the batch gives the record's sequence in its origin.
     const shift = origin === undefined ? 0 : origin.first - batch.first;
     const runs: (Run & { readonly log: string })[] = [];
     const cursor = new RecordCursor();
@@ -100,7 +104,8 @@ export class StreamMerger {
 
   async #scan(log: Log): Promise<void> {
     await log.stored();
-    // Include hidden records. Otherwise a rollback would reveal a record that was merged twice.
+    // Include the records that a lowered retention hides but still keeps on disk. Otherwise they would be merged again,
+    // and appear twice if the retention change is rolled back.
     await scanLog({ end: log.end, read: (from) => readRetained(log, from) }, this.fork, ({ origin }) => {
       if (origin !== undefined) this.addOrigin(origin);
     });

@@ -78,11 +78,13 @@ interface Session {
 export class StreamReplica {
   readonly backgroundCheck: BackgroundCheck;
   readonly #successorCheck: SuccessorCheck;
+  /** The local files of the stream: its log, and its stored metadata (`row`). */
   readonly #held: HeldStream;
   readonly #parts: ReplicationParts;
   readonly #entry: StrictEntry;
   readonly #removed: RemovedStreams;
   readonly #onDeleted: () => void;
+  /** Set while this node is the leader. */
   #leader: ReplicatedLeader | undefined;
   #session: Session | undefined;
   /** Buffers events while the leader hands the recording of topics over to this node. */
@@ -94,6 +96,7 @@ export class StreamReplica {
    * complete follower.
    */
   #waitsUntilMs: number;
+  /** When the last update from a leader was stored. */
   #updatedAtMs = Number.NEGATIVE_INFINITY;
   /** When this node first saw that the stream has no leader. */
   #vacantSinceMs: number | undefined;
@@ -136,13 +139,17 @@ export class StreamReplica {
   }
 
   /**
-   * True while a graceful shutdown of this node would make receipts wait for a new follower, and another node could
+   * True while a graceful shutdown of this node would make appends wait for a new follower, and another node could
    * still become one beforehand.
    */
   get isNeeded(): boolean {
     return this.#leader?.copies.policy.delaysShutdown ?? isReplaceableFollower(this.row, this.#parts);
   }
 
+  /**
+   * Reports this node's role. On the wire, the kind `home` is the leader and `holder` any other replica. The field
+   * `holder` is the id of the replica.
+   */
   status(): ReplicaStatus {
     const { id, holder: replica, terms } = this.row;
     const [lastTerm, isStopping] = [terms.at(-1)?.number, this.#isEnded];
@@ -218,12 +225,15 @@ export class StreamReplica {
     }
     return this.#step(async () => {
       const place = this.#parts.directory.find(metadata.stream);
+      // Refuse unless the directory names the caller as the leader. Also refuse a leader that has created the stream
+      // anew without knowing this older one, because that leader must step down.
       if (place?.home !== leader || this.#held.isOlderThan(place)) throw this.#refusal();
       await this.#stepDown();
       const found = this.#strict?.readAhead();
       if (this.#held.hasMissingFiles || (await this.#align(leader, found)) === undefined) throw this.#refusal();
       if (!(await this.#held.follow(metadata, format))) {
-        // Both sides of a partition defined the stream. The leader now has all records of this one.
+        // Both sides of a partition defined the stream, so the local one has another id. `#align` has submitted all its
+        // records to the leader, so it can be deleted.
         await this.#delete();
         throw this.#refusal();
       }
@@ -337,6 +347,7 @@ export class StreamReplica {
     return this.row.definition.strict === true ? this.#entry : undefined;
   }
 
+  /** Queues a step that needs the log, and opens the log first. Rejects if the replica has ended. */
   #step<T>(run: () => Promise<T>): Promise<T> {
     return this.#serialize(async () => {
       this.#checkOpen();
@@ -379,13 +390,16 @@ export class StreamReplica {
   #isSettled(): boolean {
     const { self, directory } = this.#parts;
     const place = directory.find(this.row.stream);
+    // `present` is true while the leader is online and announces the stream.
     if (place?.present !== true) return false;
     const leader = this.#leader;
     if (leader !== undefined) return place.home === self && !leader.mustStepDown;
     if (this.#shouldDepose(place)) return false;
+    // A spare replica is one that the stream no longer needs, because it has enough others.
     return place.home === this.#session?.home && !isSpare(self, place) && !this.#held.hasMissingFiles;
   }
 
+  /** True if this follower should replace an unresponsive leader. The leader of an idle stream is left alone. */
   #shouldDepose({ home: leader }: StreamPlace): boolean {
     return this.#parts.clock.now() - this.#updatedAtMs <= idleMs && shouldDepose(leader, this.#held, this.#parts);
   }
@@ -396,6 +410,8 @@ export class StreamReplica {
     await this.#stepDown();
     const place = this.#parts.directory.find(this.row.stream);
     const isOlder = place?.present === true && this.#held.isOlderThan(place);
+    // Run an election if the stream has no online leader, or if the announced one must step down: its stream is
+    // unreplicated (no `term`), younger than the local one, or not yet strict.
     if (place?.present !== true || place.term === undefined || isOlder || (await this.#outranks(place))) {
       await this.#runElection(isOlder);
       return;
@@ -410,8 +426,9 @@ export class StreamReplica {
   }
 
   /**
-   * Discards the local files of a node that has lost some or is no longer needed. It may have records that the current
-   * replicas cannot read, so those are checked first.
+   * Discards the local files of a node that has lost some or is no longer needed. It may have the only intact version
+   * of some records, so `#successorCheck` first verifies that the remaining replicas can read them. `status.copy` is
+   * set once the stream has all its replicas.
    */
   async #discardFiles(leader: string, status: LeaderStatus): Promise<void> {
     invariant(this.#leader === undefined, 'that a leader keeps its files');
@@ -436,6 +453,9 @@ export class StreamReplica {
     const others = await queryOtherReplicas(this.row, this.#candidate, this.#parts, unresponsive);
     this.#entry.review(others);
     if (others.removals.length > 0) return this.#removeUnlessInUse(chooseNotes(others.removals, this.row));
+    // `isProven`: this replica has had every confirmed record at some time since its start, so its disk is not an old
+    // backup. `isPatient`: it still defers to other replicas. `awaitsEntered`: it still waits for a leader that the
+    // registry names to start.
     const { isProven, stoppedRun, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? deferMs : partnerWaitMs);
     if (!isNextLeader(this.#standing, others, isPatient, this.#parts.logger)) return;
@@ -443,8 +463,9 @@ export class StreamReplica {
     try {
       await this.#takeOver({ others, isOlder, isPatient, awaitsEntered, isProven, stoppedRun, history, found });
     } catch (error) {
-      // Report a failed disk, so that the others do not wait for this node. After a restart they continue as if it were
-      // offline, which needs two of them.
+      // Report a failed disk, so that the other replicas do not wait for this node, but only if they can continue
+      // without it. One of them is enough if this replica is proven. Otherwise they treat it as offline, which needs
+      // two of them.
       if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#markDiskFailed();
       throw error;
     }
@@ -463,10 +484,12 @@ export class StreamReplica {
    * `partnerWaitMs`. If none does, only dropping records gives the stream a leader again.
    */
   #mayDrop(isFull: boolean): boolean {
+    // `vacantMs` is `-Infinity` while the stream has a leader.
     const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
     return this.#leader?.space.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
   }
 
+  /** Clears the state that applies only while the stream has no leader. */
   #endVacancy(): void {
     this.#vacantSinceMs = this.#successor = undefined;
   }
@@ -486,6 +509,10 @@ export class StreamReplica {
     return { held: this.#held, hasAll: this.#waitsUntilMs === 0, hasDiskFailed: this.#hasDiskFailed, mayWait };
   }
 
+  /**
+   * Begins a new term with this node as the leader. `succession` is the outcome of the election, if there was one. For
+   * a strict stream, it does nothing if the registry entry makes this node defer to another replica.
+   */
   async #takeOver(succession?: Succession): Promise<void> {
     invariant(this.#leader?.confirmations.isEnded !== false, 'that a leadership ends before the next one begins');
     const { self, newId, logger } = this.#parts;
@@ -497,10 +524,14 @@ export class StreamReplica {
     if (strict !== undefined && entered === undefined) return;
     const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await this.#held.reopenIntact();
+    // A doubtful term may lack confirmed records, so a returning replica submits its extra records instead of
+    // truncating them.
     const isDoubtful =
       entered?.isDoubtful ?? (succession !== undefined && mayMissRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     const terms = addTerm(this.row.terms, term, firstRetainedOf(held.log));
+    // `mended` records that the consumers and positions count as intact despite any earlier corruption of the state
+    // store.
     await held.save({ terms, mended: this.#parts.store.damageId });
     held.noteTakeOver();
     this.#hasDiskFailed = false;
@@ -546,11 +577,14 @@ export class StreamReplica {
     const status = await this.#parts.peer(leader).status(this.#held.statusRequest);
     if (status.kind === 'removed') await this.#removeUnlessInUse([status]);
     if (status.kind !== 'home' || this.#removed.notifyIfRemoved(leader, this.row.stream, status.id)) return undefined;
+    // The registry must name the leader of a strict stream. Refuse a leader that has missed the change to strict, if
+    // the registry lists this replica.
     if (status.isStrict !== false) await this.#strict?.checkLeader(leader, status.terms, found);
     else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
     this.#entry.clearWarning();
     this.#held.wasLeader = false;
     const { history } = this.#held;
+    // The fork is the first sequence at which the two logs differ. Local records from there on must be discarded.
     const fork = findFork(restoreLostTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
     this.#session = undefined;

@@ -26,41 +26,48 @@ interface Entry {
    * earlier release drops them when it takes over.
    */
   readonly runs?: Readonly<Record<string, string>> | undefined;
-  /** Set while the leader has not listed its followers yet, and so has issued no receipt. */
+  /** Set while the leader has not listed its followers yet, and so has acknowledged no append. */
   readonly isIdle?: true | undefined;
   /**
-   * Set once a leader has seen `largeClusterNodes` nodes. It is stored because a starting node cannot know how many are
-   * offline.
+   * Set once a leader has seen `largeClusterNodes` nodes, so that the cluster must survive two failures. It is stored
+   * because a starting node cannot know how many are offline.
    */
   readonly isLargeCluster?: true | undefined;
   /**
-   * Offset that is added to the revision to give a term number, because the revisions of a new registry start at 1
-   * again.
+   * A term's number is the revision of the entry plus this offset. The offset keeps term numbers growing when the
+   * registry is replaced, and its revisions start at 1 again.
    */
   readonly base?: number;
 }
 
-/** The entry, if there is one, and its revision. */
+/** The entry, if there is one, and its revision, which is 0 otherwise. */
 export interface FoundEntry {
   readonly entry: Entry | undefined;
   readonly revision: number;
 }
 
 /**
- * How long a new leader uses the entry that it has written without reading it again. In a new registry, another entry
- * could have the same revision.
+ * How long a new leader uses the entry that it has written without reading it again. The time is short, because if the
+ * registry were replaced meanwhile, another entry could have the same revision, and compare-and-set would not notice.
  */
 const entryCacheMs = 1000;
 
 /** A replica with the name of its node. */
 interface NamedReplica {
   readonly name: string;
+  /** The id of the replica, which changes when the node loses its files. */
   readonly holder: string;
   readonly run?: string;
 }
 
 /** The inputs of the decision whether this node may take over from another leader. */
 export interface Succession {
+  /**
+   * The responses of the other nodes. `ids` are the replicas that they reported (`undefined` for an earlier release),
+   * and `ahead` those with more records. `missing` are the nodes that may have all confirmed records but reported no
+   * replica, and `hasPartner` is true if such a node did report one. `working` are the nodes that responded and are
+   * neither failing nor stopping.
+   */
   readonly others: OtherReplicas;
   /** True if the current leader has a younger stream of the same name. */
   readonly isOlder: boolean;
@@ -113,7 +120,10 @@ export class StrictEntry {
   #clearWarning: (() => void) | undefined;
   /** The ids of the other replicas at the time when the warning was raised. */
   #reportedIds = '';
-  /** The entry that `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
+  /**
+   * The entry that `takeOver` has written. The first call of `list` uses it instead of reading the registry, because
+   * all writers would wait for that read.
+   */
   #registered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;
 
   constructor(stream: string, parts: ReplicationParts) {
@@ -129,12 +139,13 @@ export class StrictEntry {
 
   /**
    * Registers this node as the leader. Resolves with `undefined` if it must defer to another replica, and rejects if it
-   * may be missing confirmed records.
+   * may be missing confirmed records. `given` is absent if no election was held.
    */
   async takeOver(row: HeldRow, term: string, given?: Succession): Promise<Admission | undefined> {
     const { id, holder: replica, terms } = row;
     const { self, clock } = this.#parts;
     const { entry: found, revision } = await this.#readFor(given);
+    // Ignore the entry of a younger stream of the same name, because the older stream wins.
     const entry = found?.id !== id && given?.isOlder === true ? undefined : found;
     const succession = given && proveByStop(row, entry, given);
     if (succession !== undefined && this.#yields(row, entry, succession)) return undefined;
@@ -142,6 +153,7 @@ export class StrictEntry {
     const last = terms.at(-1)?.number ?? 0;
     const isListed = entry?.holders.includes(replica) === true && lost.length === 0;
     assertListed(replica, entry, succession, lost);
+    // Keep the list if it includes this replica. Otherwise start a new one with only this replica.
     const { holders: replicas, nodes, runs } = isListed ? entry : toList([{ name: self, holder: replica }]);
     const list = { holders: replicas, nodes, runs };
     const base = entry === undefined ? last : (entry.base ?? 0);
@@ -172,7 +184,8 @@ export class StrictEntry {
   async listAlone({ id, holder: replica, terms }: HeldRow): Promise<void> {
     const { self } = this.#parts;
     const { entry, revision } = await this.#read();
-    // An entry without a term has issued no receipt: its leader failed in the middle of such a change.
+    // Accept only an entry whose term is in the local history. An empty term means that an earlier call of this method
+    // created the entry, and its node failed before taking over. That node must then be a replica of a local term.
     const isKnown = (term: Term): boolean =>
       entry?.term === '' ? replicasOfTerm(term).includes(entry.home) : term.id === entry?.term;
     if (entry !== undefined && (entry.id !== id || !terms.some(isKnown))) {
@@ -232,6 +245,7 @@ export class StrictEntry {
     try {
       await this.#write({ ...entry, ...toList(replicas), isIdle: undefined, isLargeCluster }, revision);
     } catch (error) {
+      // The cached entry was outdated, so retry with a read.
       if (isFresh && readField(error, 'code') === 'conflict') return this.list(term, replicas);
       throw error;
     }
@@ -310,10 +324,13 @@ export class StrictEntry {
   /**
    * Returns the nodes to wait for when the registry is new and has no entry.
    *
-   * A node that responds without its replica has lost its disk, and may have continued the stream with a node that is
-   * now offline. It is therefore skipped only if two replicas of the same term are present, or any two if the options
-   * name exactly as many nodes as are online. Fewer seeds say nothing about who is offline. A live member that has not
-   * reported its records is awaited too, because the local terms may be too old to name it.
+   * A node that responds without its replica has lost its disk. Before that, it may have continued the stream with a
+   * node that is now offline. So it is skipped only if another up-to-date replica has responded, or if any other
+   * replica has responded and the options of this node name exactly as many nodes as are online, which shows that none
+   * is offline.
+   *
+   * A live member that has not reported its records (is not in `accountedFor`) is awaited too, because the local terms
+   * may be too old to name it.
    */
   #findAwaitedWithoutEntry({ hasPartner, ids, missing, working, accountedFor }: OtherReplicas): readonly string[] {
     const { dataNodes, namedNodeCount, storingMembers } = this.#parts;
@@ -342,10 +359,10 @@ export class StrictEntry {
   /**
    * Returns the nodes to wait for when the registry has an entry.
    *
-   * A disk does not show that it was restored, so a listed replica that has just started needs a second one. If that
-   * one has just started too, and the cluster must survive two failures, both may be restored and need the third. The
-   * registry's list decides and not the local terms, because corruption or a restore may have destroyed the newest
-   * terms.
+   * A node cannot tell whether its disk was restored from a backup. So a listed replica that is not proven needs the
+   * response of a second listed one. If that one is not proven either, and the cluster must survive two failures, both
+   * may be restored, and they need the third. The registry's list decides and not the local terms, because corruption
+   * or a restore may have destroyed the newest terms.
    */
   #findAwaited(
     { holder: replica }: HeldRow,
@@ -354,9 +371,13 @@ export class StrictEntry {
   ): readonly string[] {
     const listed = entry.holders.filter((one) => one !== replica);
     const named = listed.flatMap((one) => entry.nodes?.[one] ?? []);
+    // An entry of an earlier release has no node names, so use its leader and the nodes from the local terms.
     const nodes = named.length === listed.length ? named : [...new Set([entry.home, ...others.missing])];
     if (!entry.holders.includes(replica)) return nodes;
+    // If the leader of an idle entry has acknowledged nothing, a replica that has reached its term has every confirmed
+    // record.
     const hasAll = isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
+    // A replica of an earlier release reports no id, and is trusted.
     if (hasAll || others.ids.includes(undefined) || listed.some((id) => others.proven.includes(id))) return [];
     // A node that responds without its replica has lost its disk, so it is not awaited.
     const unseen = nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
@@ -510,6 +531,7 @@ function proveByStop({ holder: replica }: HeldRow, entry: Entry | undefined, suc
  */
 function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
   if (entry?.id !== id) return entry === undefined && others.higherRanked.length > 0;
+  // A replica of an earlier release reports no id, and counts as listed.
   const isListed = (replica: string | undefined): boolean => replica === undefined || entry.holders.includes(replica);
   if (isPatient && others.higherRanked.some(({ holder: replica }) => isListed(replica))) return true;
   return !isProven && others.ahead.some((replica) => replica !== undefined && isListed(replica));
@@ -536,6 +558,7 @@ function isEntry(entry: unknown): entry is Entry {
   return typeof entry === 'object' && entry !== null && 'format' in entry && entry.format === 1;
 }
 
+/** Asserts that only a listed replica wins an election, unless nodes are declared lost. */
 function assertListed(
   replica: string,
   entry: Entry | undefined,

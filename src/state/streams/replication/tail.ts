@@ -19,11 +19,17 @@ const tailMessages = {
   lost: 'the disk of the leader of a stream had lost records; they were added again from this replica',
 } as const;
 
-/** Determines why the leader does not have this node's records from `fork` on. */
+/**
+ * Determines why the leader does not have this node's records from `fork` on: they were never acknowledged
+ * (`unconfirmed`), the stream had two leaders (`forked`), or the leader's disk has lost them (`lost`). A term is a
+ * period with one leader and the same followers.
+ */
 function classifyTail(row: HeldRow, own: Candidate, leader: LeaderStatus, fork: number): keyof typeof tailMessages {
   if (!isSameStream(row, leader)) return 'forked';
   if (hasLeaderLostTail(own, leader)) return 'lost';
   const isStrict = row.definition.strict === true && leader.isStrict !== false;
+  // Without `strict`, the tail counts as unconfirmed only if every write was synced, and the terms prove that it got no
+  // receipt.
   if (!isStrict && !(syncOf(row.definition) === 'always' && isTailUnconfirmed(own, leader))) return 'forked';
   return fork < findConfirmedEnd(own, row.confirmed) ? 'lost' : 'unconfirmed';
 }
@@ -33,7 +39,9 @@ interface Handover {
   readonly home: string;
   readonly status: LeaderStatus;
   readonly fork: number;
+  /** This node's term history and the end of its log. */
   readonly own: Candidate;
+  /** The registry entry. Set only for a strict stream, which never has two leaders. */
   readonly strict: StrictEntry | undefined;
   /** Throws if this replica has ended and must not continue. */
   readonly check: () => void;
@@ -46,12 +54,12 @@ interface Handover {
 export async function discardTail(held: HeldStream, handover: Handover, parts: ReplicationParts): Promise<boolean> {
   const { home: leader, status, fork, own, strict } = handover;
   const tail = classifyTail(held.row, own, status, fork);
-  // Without `strict`, both sides of a partition issue receipts, so the leader must have such a tail before it is
-  // truncated.
+  // Any other tail may have been acknowledged to a writer, so the leader must have it before it is truncated.
   if (tail === 'unconfirmed') {
     invariant(fork >= findConfirmedEnd(own, held.row.confirmed), 'that no confirmed record is taken back');
   } else await submitTail(held, handover, parts);
-  // A rolled-back record may have replaced an older one of its topic. Only a new replica restores that one.
+  // With `eventsPerTopic`, a record of the tail may have caused the deletion of an older one on its topic. Truncating
+  // would not bring that one back, so the replica must be fetched anew.
   if (tail === 'unconfirmed' && held.row.definition.retention?.eventsPerTopic !== undefined) {
     // Change the replica id first, because the registry may still list it. After a crash, partly deleted files must not
     // count as the whole stream.

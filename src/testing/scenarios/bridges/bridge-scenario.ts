@@ -93,9 +93,11 @@ class BridgeRun {
       const queues = await Promise.all(
         this.#names.map(async (name) => (await cluster.node(name).streams.open('bridge.up')).info()),
       );
+      // All nodes must agree on the leader of the queue's stream. `copy` is set once it has an in-sync follower.
       const isSafe = queues.every(
         ({ home: leader, copy }) => leader === queues[0]?.home && (this.#kind === 'alone' || copy !== undefined),
       );
+      // The state is `away` while no node is running the bridge.
       return isSafe && (await this.#info('a')).state !== 'away' ? [] : ['the queue has no leader with a follower'];
     });
   }
@@ -105,6 +107,7 @@ class BridgeRun {
     const leader = (await cluster.settle(this.#info('a'))).parts[0]?.node ?? 'a';
     for (const target of this.#targets) {
       await this.#load();
+      // An index beyond the list means no fault, which is rarer for the primary server `t0`.
       target.set(targetFaults[random.below(target.name === 't0' ? 6 : 10)]);
       await cluster.pass(random.below(1500));
     }
@@ -151,6 +154,7 @@ class BridgeRun {
       level: 'handled',
       timeoutMs: 120_000,
     });
+    // The publish is confirmed if no node failed to handle the event, and none dropped it.
     if (missing.length + dropped === 0) this.#promised.add(value);
   }
 
@@ -165,6 +169,7 @@ class BridgeRun {
 
   async #findViolations(): Promise<readonly string[]> {
     const { state, counters, intake } = await this.#info('a');
+    // Wait until the bridge has delivered everything, and no event is still on its way into the queue.
     if (state !== 'connected' || counters.delivered < counters.taken || intake.arriving > 0) {
       return [`${state}: ${JSON.stringify(counters)}`];
     }

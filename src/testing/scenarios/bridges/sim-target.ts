@@ -10,7 +10,9 @@ import type { Connection } from '../../../io/transport/connections.js';
 import type { SimCluster } from '../../sim-cluster.js';
 
 /**
- * The ways in which a server can be down. `stopped` is like SIGSTOP: connections are accepted, but nothing responds.
+ * The ways in which a server can be down. `killed` refuses TCP connections, and `unreachable` drops all packets.
+ * `stopped` is like SIGSTOP: connections are accepted, but nothing responds. `refuses` rejects the MQTT login, and
+ * `closes` accepts it but closes the connection at the next packet.
  */
 export const targetFaults = ['killed', 'stopped', 'unreachable', 'refuses', 'closes'] as const;
 
@@ -94,6 +96,7 @@ export class SimTarget {
   #take(packet: Packet, remote: string, respond: (packet: Packet) => void): boolean {
     if (packet.cmd === 'connect') {
       this.logins.push(packet);
+      // 5 and 0x87 mean "not authorized" in MQTT 3.1.1 and MQTT 5.
       const [returnCode, reasonCode] = this.#fault === 'refuses' ? [5, 0x87] : [0, 0];
       respond({
         cmd: 'connack',

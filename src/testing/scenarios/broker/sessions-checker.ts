@@ -15,7 +15,7 @@ export interface SentMessage {
   readonly isPromised: boolean;
 }
 
-/** The guarantees to check in addition to arrival. `isOnce` only applies to QoS 2. */
+/** The guarantees to check in addition to arrival: no duplicates (`isOnce`, which only applies to QoS 2), and order. */
 export interface DeliveryGuarantees {
   readonly isOnce: boolean;
   readonly isOrdered: boolean;

@@ -26,7 +26,12 @@ export const sessionsScenario: SimScenario = {
   run: (seed) => new SessionsRun(seed).run(),
 };
 
+/** The names of the nodes. */
 const names = ['a', 'b', 'c'];
+/**
+ * The failures, one per seed. `silent-kill` resets no connections, `power` cuts the power of all nodes, and `staggered`
+ * kills all nodes and restarts them one by one.
+ */
 const failures = [
   'kill',
   'stop',
@@ -62,7 +67,9 @@ class SessionsRun {
   readonly #random: Random;
   readonly #publishers: readonly SimMqttClient[];
   readonly #readers: readonly SimMqttClient[];
+  /** The members of one shared subscription. */
   readonly #workers: readonly SimMqttClient[];
+  /** The receiver of the point-to-point (`$p2p`) messages. */
   readonly #direct: SimMqttClient;
   readonly #willReader: SimMqttClient;
   /** The clients with persistent sessions: publishers, readers, workers, `#direct` and `#willReader`. */
@@ -78,6 +85,7 @@ class SessionsRun {
    * without replication.
    */
   readonly #uncertain = new Set<Published>();
+  /** Number of times that a client was chosen to disconnect or reconnect. */
   #moves = 0;
 
   constructor(seed: number) {
@@ -91,7 +99,8 @@ class SessionsRun {
     // Further clients with their own checks: a will precedes the messages of its client's next connection, and a new
     // subscriber misses no change of a retained message.
     this.#order = new OrderClients(this.#cluster, seed);
-    // The seed in the client ids makes them fall into different slots in each run.
+    // The brokers hash client ids into slots, each owned by one node. With the seed in the ids, the owners differ
+    // between runs.
     const create = (name: string, options: Partial<SimClientOptions> = {}): SimMqttClient =>
       new SimMqttClient(this.#cluster, {
         clientId: `${name}-${seed}`,
@@ -122,6 +131,7 @@ class SessionsRun {
     this.#planLoad(6, 20);
     await cluster.pass(1200);
     await this.#finish();
+    // A new subscriber, which receives the retained message.
     const late = new SimMqttClient(cluster, { clientId: 'late', clean: true, filters: ['+/retained'] });
     late.connect(this.#anyNode());
     await cluster.pass(400);
@@ -176,7 +186,8 @@ class SessionsRun {
         if (this.#isReplicated) cluster.disk(victim).erase();
         if (this.#random.below(2) === 0) await this.#brokers.untilStable();
         await this.#brokers.startAll();
-        // A wiped voter counts as failed until it has caught up. A second failure before that would stop the registry.
+        // A member of the registry's Raft group whose disk was erased counts as failed until it has caught up. A second
+        // failure before that would stop the registry.
         if (this.#isReplicated) await cluster.pass(5000);
         this.#kill(await this.#beginLoad());
         break;

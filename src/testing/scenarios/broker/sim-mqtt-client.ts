@@ -36,6 +36,7 @@ export class SimMqttClient {
   newSessionCount = 0;
   /** The node of the current or last connection. */
   node = '';
+  /** `away` means disconnected. The client counts as `connected` only once its initial subscription is acknowledged. */
   state: 'away' | 'connecting' | 'connected' = 'away';
   lastDisconnect: IDisconnectPacket | undefined;
   /** If false, the client receives messages without acknowledging them. */
@@ -95,6 +96,7 @@ export class SimMqttClient {
   }
 
   publish(topic: string, payload: string, qos: QoS, more: Partial<IPublishPacket> = {}): void {
+    // Stay below the packet id that `subscribe` uses.
     this.#lastId = (this.#lastId % 60_000) + 1;
     const packet = {
       cmd: 'publish',
@@ -143,6 +145,7 @@ export class SimMqttClient {
     if (packet.cmd === 'connack') this.#onConnack(packet);
     else if (packet.cmd === 'publish') this.#onPublish(packet, messageId);
     else if (packet.cmd === 'puback' || packet.cmd === 'pubrec') {
+      // Reason codes from 0x80 on are failures.
       this.#onReceipt(messageId, (packet.reasonCode ?? 0) < 0x80);
     } else if (packet.cmd === 'pubcomp') this.#outgoing.delete(messageId);
     else if (packet.cmd === 'disconnect') this.lastDisconnect = packet;

@@ -196,7 +196,10 @@ export class CheckedSubscription {
   readonly name: string;
   /** The number of the last delivered event, by generation of the publisher. */
   readonly lastOf: Map<string, number> = new Map();
-  /** True if this node and those of `isKnownTo` know the subscription, so that their events are expected here. */
+  /**
+   * True once the subscription is known on its own node and on the nodes of `isKnownTo`, so that their events are
+   * expected here.
+   */
   isSure = false;
   isOver = false;
   /** Incremented by each update of the patterns. */
@@ -347,6 +350,7 @@ interface Missing {
 interface Published {
   readonly value: MarkedValue;
   readonly gotBy: Set<CheckedSubscription>;
+  /** The subscriptions that must get the event, each with its revision at the time of the publish. */
   readonly expected: readonly { readonly subscription: CheckedSubscription; readonly revision: number }[];
   receipt: Receipt | undefined;
 }

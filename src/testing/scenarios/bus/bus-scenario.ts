@@ -73,6 +73,7 @@ class BusRun {
     else if (draw < 92) this.#toggleCut(name);
     else if (draw < 96) this.#congest(name);
     else if (draw < 98) await this.#restart(name);
+    // Newly linked nodes learn of the subscriptions, after which the checker expects their events too.
     for (const host of this.#hosts.values()) host.subscriptions.reconfirm();
     await this.#sim.runAsync(this.#random.below(60));
   }
@@ -95,6 +96,7 @@ class BusRun {
     this.#hub.stop();
   }
 
+  /** Checks that each node routes every topic to exactly the nodes that subscribe to it. */
   #compareInterest(): void {
     const interests = everyTopic.flatMap((topic) =>
       Array.from(this.#hosts, ([node, { bus, subscriptions }]) => ({
@@ -121,6 +123,7 @@ class BusRun {
       this.#checker.willPublish(value, topic, known);
       const receipt = host.bus.publish(topic, value);
       this.#checker.published(value, receipt);
+      // Mix the result into the fingerprint of the run, by which two runs of one seed are compared.
       this.#sim.mark(receipt.nodes);
     }
   }
@@ -168,6 +171,7 @@ class BusRun {
     const tables = new SharedTables(shared);
     const random = this.#sim.random.fork(generation);
     const deps = { ...shared, tables, random, self: id, codec: createMsgpackCodec() };
+    // Small limits, so that the bursts of the scenario reach them.
     const bus = createClusterBus(deps, { windowEventsMax: 400, ownLaneEventsMax: 200, exactRowsMax: 2 });
     const subscriptions = new RandomSubscriptions(
       { ...subscriptionRules, checker: this.#checker, random: this.#random, handled: () => this.#sim.mark(1) },

@@ -15,6 +15,7 @@ export class EventNode {
   readonly node: ClusterNode;
   /** The generation, as `NODE@EPOCH`. */
   readonly life: string;
+  /** Number of events published so far, which is also the number of the last one. */
   published = 0;
   /** Simulated time until which the node's machine is stalled. */
   stalledUntilMs = 0;
@@ -44,7 +45,10 @@ export class EventNode {
   }
 }
 
-/** Counts the events that nodes have reported as lost, or whose delivery is unknown. */
+/**
+ * Counts the events that nodes have reported as not delivered: those whose delivery is `unknown`, those that were never
+ * sent, and those that the receiver refused.
+ */
 export class LossLog {
   unknown = 0;
   unsent = 0;

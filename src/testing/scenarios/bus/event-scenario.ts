@@ -39,8 +39,8 @@ class EventRun {
   readonly #random: Random;
   readonly #names: readonly string[];
   /**
-   * Size of the largest bursts. Only in every fourth seed does it overflow the window of a link, because that takes as
-   * long as the rest of a run.
+   * Size of the largest bursts. Only in every fourth seed is it large enough to overflow the flow control window of a
+   * link, because such a burst takes as long as the rest of a run.
    */
   readonly #floodEvents: number;
   /**
@@ -85,6 +85,7 @@ class EventRun {
       slowEvery: 4,
       slowMaxMs: 30,
       queueMax: 32_768,
+      // Mix each delivery into the fingerprint of the run, by which two runs of one seed are compared.
       handled: () => this.#cluster.simulator.mark(1),
       count: (what, by) => addCount(this.#counts, what, by),
     };
@@ -124,6 +125,7 @@ class EventRun {
     }
     this.#log.watch(host);
     this.#hosts.set(name, host);
+    // `life` identifies this process of the node, as `NODE@EPOCH`.
     const { life } = host;
     host.node.bus.respond(`/ask/${name}`, (event) => `${life} ${String(event.value)}`);
     for (let count = 0; count < 3; count += 1) host.subscriptions.add();
@@ -142,6 +144,7 @@ class EventRun {
     else if (draw < 72) this.#confirm(host);
     else if (draw < 78) this.#sendRequest(host);
     else this.#changeGroups(host);
+    // Newly linked nodes learn of the subscriptions, after which the checker expects their events too.
     for (const one of this.#hosts.values()) one.subscriptions.reconfirm();
     await this.#cluster.pass(this.#random.below(10) === 0 ? this.#random.below(6000) : this.#random.below(200));
   }
@@ -190,7 +193,8 @@ class EventRun {
     this.#counts.stops += 1;
     const host = this.#hosts.get(name);
     if (host === undefined) return;
-    // The stopping node withdraws its interest itself. It may get events until then, but none are expected.
+    // A stopping node withdraws its subscriptions itself. It may get events until then, but the checker must not expect
+    // any.
     for (const { checked } of host.subscriptions.entries) checked.isSure = false;
     try {
       await this.#cluster.settle(this.#cluster.stop(name), 30_000);
@@ -236,6 +240,8 @@ class EventRun {
       const key = `key-${this.#random.below(8)}`;
       const before = host.node.bus.links();
       const receipt = host.node.bus.publish(`/group/${group.name}`, value, { key });
+      // The receipt does not name the chosen member, so find the link whose counter has grown. If there is none, the
+      // member is local.
       const link = host.node.bus.links().find(({ sent }, index) => sent > (before[index]?.sent ?? 0));
       const to = link === undefined ? host.life : `${link.node}@${link.epoch}`;
       if (receipt.groups === 1 && receipt.dropped === 0) group.promised(value, to);

@@ -103,6 +103,7 @@ class DevicesRun {
     addCount(this.#counts, kind);
     this.#wasCalm = false;
     if (kind === 'split') {
+      // In a cluster of four, `n4` joins the chosen node, so that the halves are usually equal.
       const half = this.#names.filter((name) => name === node.name || name === 'n4');
       this.#wasSplit = true;
       cluster.network.faults.partition(
@@ -141,6 +142,7 @@ class DevicesRun {
     const node = this.#pick([...this.#up]);
     const token = (this.#tokens += 1);
     const name = this.#pick(['answer', 'answer', 'refuse', 'ignore', 'hang-up']);
+    // With `keep`, a command for an offline device is stored for `keepMs`, and its first status is `kept`.
     const options = { timeoutMs: 300, keepMs: 3000, ifOffline: this.#pick(['fail', 'keep'] as const) };
     const before = this.#live(device);
     let wasKept = false;
@@ -180,6 +182,7 @@ class DevicesRun {
       const connected = new Set([steady, ...deviceNames].filter((name) => this.#live(name).length > 0));
       const faults = [...this.#seen].flatMap(([node, seen]) =>
         findWatchErrors(seen, connected)
+          // The watcher of a dead node has an outdated last state, but must still not have seen a state twice in a row.
           .filter((fault) => this.#up.has(node) || fault.includes('twice'))
           .map((fault) => `at ${node.name}: ${fault}`),
       );

@@ -60,7 +60,7 @@ export class SimFleet {
 
   /**
    * Starts a gateway on a running node. Repeats the steps of `createGateway`, which loads its modules in real time and
-   * so cannot run in a simulation.
+   * so cannot run in a simulation. `isShared` is for a gateway that gets its clients from the node's MQTT broker.
    */
   async open(node: ClusterNode, isShared = false): Promise<void> {
     const devices = await loadDevices(node);

@@ -118,6 +118,8 @@ class EdgeRun {
   }
 
   #fill(name: string): void {
+    // Skip an edge that would drop records on a full disk, because the hub could then never get them. Only edges have a
+    // checker.
     if (this.#checkers.has(name) && this.#whenFull !== 'refuse') return;
     this.#run.count('fullDisks');
     const { faults, names } = this.#run.cluster.disk(name);

@@ -56,6 +56,7 @@ class HistoryRun {
     this.#names = seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'];
     this.#partitions = [4, 9].includes(seed % 50) ? 3 : 1;
     this.#run = new ChaosRun(seed, this.#names, [...clusterFaults, 'clockJumps', 'lostNodes', 'answers']);
+    // Nodes distrust a jump of their own clock, as real nodes do.
     this.#run.cluster.doubtsJumps = true;
     this.#startMs = this.#run.cluster.simulator.wallMs() - 4 * dayMs;
   }
@@ -72,6 +73,7 @@ class HistoryRun {
       repairClock?.();
       await this.#check(false);
     }
+    // Finally, lose the leader for good, and let the other nodes take over.
     if (this.#names.length > 1) {
       this.#run.count('lostNodes');
       const leader = await this.#awaitWritingLeader();
@@ -108,6 +110,7 @@ class HistoryRun {
     if (!this.#isSending || this.#stores.size === 0) return;
     const { random } = this.#run;
     const readings = Array.from({ length: 6 }, () => this.#create(pickRandom(random, devices)));
+    // Also resend a random earlier reading, unless it is of a device that is being removed.
     const repeated = pickRandom(random, this.#sent);
     if (devices.includes(repeated.device)) readings.push(repeated);
     this.#write(readings).catch(() => this.#run.count('refused'));
@@ -151,6 +154,7 @@ class HistoryRun {
         .catch(() => this.#run.count('brokenCompactions'));
     }
     const writtenOf = (name: string): number => this.#counts.get(name)?.of('written_bytes_total') ?? 0;
+    // Each node must write a random number of further bytes, so that the fault hits at varying points.
     const goals = new Map(cluster.running.map((name) => [name, writtenOf(name) + random.below(4000)]));
     const find = (): string | undefined => cluster.running.find((name) => writtenOf(name) > (goals.get(name) ?? 0));
     if (!(await cluster.simulator.runUntil(() => find() !== undefined, 120_000))) {
@@ -186,6 +190,10 @@ class HistoryRun {
     await cluster.pass(6000);
   }
 
+  /**
+   * Queries the history and checks the result. `isQuiet` is true if no writes are in progress. Only readings that were
+   * acknowledged before the query must appear.
+   */
   async #check(isQuiet: boolean): Promise<void> {
     const acknowledged = new Set(this.#sent.filter(({ isAcknowledged }) => isAcknowledged));
     const seen = await this.#run.attempt('a question', this.#query(isQuiet));

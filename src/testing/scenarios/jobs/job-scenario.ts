@@ -29,6 +29,10 @@ export const jobScenario: SimScenario = {
 const sessionMs = 2000;
 const waitMaxMs = 60_000;
 const names = ['a', 'b', 'c'];
+/**
+ * `cut` disconnects a worker from the registry, and `partition` from the other nodes. `undefine` stops the job before
+ * the node.
+ */
 const faultNames = ['pause', 'cut', 'partition', 'undefine', 'stop', 'kill', 'power'] as const;
 
 class JobScenarioRun {
@@ -75,6 +79,7 @@ class JobScenarioRun {
     for (const id of ids) {
       this.#checker.ended(id, await jobs.wait('work', id, { waitMs: waitMaxMs }));
     }
+    // This registry key exists once the runs have moved to a stream.
     if ((await registry.get(new JobPaths('work').moved)) !== undefined) this.#counts.moved += 1;
     // Scheduled runs must continue too.
     const { scheduled } = this.#counts;
@@ -118,6 +123,7 @@ class JobScenarioRun {
 
   #check(run: JobRun): void {
     this.#counts.attempts += 1;
+    // Runs that the client did not start come from the job's cron schedule.
     if (!run.id.startsWith('run-')) this.#counts.scheduled += 1;
     if (this.#checker.attempted(run, this.#simulator.wallMs())) this.#counts.repeated += 1;
   }

@@ -59,6 +59,7 @@ export class MembershipChecker {
   readonly checked: Record<MembershipRule, number>;
   readonly #truth = new MembershipTruth();
   readonly #observers = new Map<WatchedMembership, Observer>();
+  /** `healthMax` is the worst Lifeguard health score that a node may have. */
   readonly #limits: { readonly healthMax: number };
   readonly #nowMs: () => number;
 
@@ -124,6 +125,7 @@ export class MembershipChecker {
   }
 
   #checkPair(what: string, before: Belief | undefined, { kind, member }: MemberEvent): void {
+    // `illegal-pair` is the rule that an event must be a legal transition from the previous status.
     this.#count('illegal-pair');
     const from = before?.status ?? 'unknown';
     if (!allowedPriorStatuses[kind].includes(from)) this.reportViolation('illegal-pair', `${what} while it is ${from}`);
@@ -172,8 +174,8 @@ export class MembershipChecker {
   }
 
   /**
-   * Compares the member list with the events so far. On a mismatch, returns false in the mode `doubt`, and records a
-   * violation in the mode `blame`.
+   * Compares the member list with the events so far. On a mismatch, the mode `doubt` returns false, so that the caller
+   * can check again later, and the mode `blame` records a violation.
    */
   #checkTable(observer: Observer, onMismatch: 'doubt' | 'blame'): boolean {
     const { name, watched, beliefs } = observer;

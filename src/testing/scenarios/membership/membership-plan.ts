@@ -1,7 +1,11 @@
 import type { Random } from '../../../base/random.js';
 import type { EdgeFaults } from '../../sim-network-faults.js';
 
-/** The kinds of faults and changes that a run can inject. */
+/**
+ * The kinds of faults and changes that a run can inject. `cut` blocks one direction between two machines. `stall`,
+ * `pause` and `io-block` delay a machine's event loop or its I/O. `evidence` passes a random report about a connection
+ * to the membership.
+ */
 export const disturbances = [
   'loss',
   'partition',
@@ -28,6 +32,7 @@ export interface MembershipPlan {
   readonly nodes: number;
   /** The network faults between each pair of machines, such as loss and delay. */
   readonly edge: Partial<EdgeFaults>;
+  /** The simulated CPU time of each event. */
   readonly eventCostMs: number;
   /** Largest amount by which a clock runs fast or slow. */
   readonly clockSkewPpm: number;

@@ -51,9 +51,9 @@ export class MembershipRun {
   constructor(seed: number, options: MembershipRunOptions = {}) {
     this.#options = options;
     this.#swim = resolveSwimOptions(options.swim);
-    // The plan uses its own random generator, so that it does not depend on the run.
     this.#sim = new SimMembers({ seed, membership: { swim: this.#swim } });
     this.#random = this.#sim.simulator.random.fork('scenario');
+    // The plan uses its own random generator, so that it does not depend on the run.
     this.plan = { ...drawPlan(this.#random.fork('plan')), ...options.plan };
     this.#names = Array.from({ length: this.plan.nodes }, (_, index) => `n${index + 1}`);
     this.checker = new MembershipChecker(this.#swim, () => this.#sim.simulator.now());
@@ -86,6 +86,7 @@ export class MembershipRun {
     // Each probe of a failed member worsens the node's health score. If most members have failed, each may cost a full
     // extended probe period.
     const roundMs = probePeriodMs * (healthMax + 1) * nodes + probePeriodMs * (nodes - 1);
+    // A node may delay the expiry of a suspicion for a limited time.
     const holdMs = times.minMs * 8;
     // In each reconnect period, a node tries one of up to n lost addresses. It takes several rounds to find one that
     // responds.
@@ -105,6 +106,7 @@ export class MembershipRun {
       clockSkewPpm: skew,
       clockOriginMs: this.#random.below(1_000_000),
     });
+    // A node whose clock was reset starts with an epoch (the number of its start) that is lower than its previous one.
     const hasClockReset = forgetsTime && this.#watched.has(name) && this.#random.below(4) === 0;
     if (hasClockReset) addCount(this.#counts, 'forgetful');
     const member = await this.#sim.start(name, {
@@ -127,6 +129,7 @@ export class MembershipRun {
   // oxlint-disable-next-line complexity -- one branch for each kind of a closed list: splitting it would only hide the list
   async #disturb(kind: Disturbance): Promise<void> {
     const { network } = this.#sim;
+    // `host` is `''` if no node is running.
     const host = findRandom(this.#random, [...this.#hostOf.values()]) ?? '';
     const durationMs = this.#random.below(this.plan.stallMaxMs);
     addCount(this.#counts, kind);
@@ -188,7 +191,7 @@ export class MembershipRun {
     const name = findRandom(this.#random, [...this.#hostOf.keys()]);
     const host = name === undefined ? undefined : this.#hostOf.get(name);
     if (name === undefined || host === undefined || this.#hostOf.size < 3) return;
-    // Leaving may take as long as a stall of the node itself.
+    // Remove the node before waiting, because leaving takes long if the node is stalled.
     this.#hostOf.delete(name);
     await this.#sim.leave(host).catch(() => this.#sim.kill(host, 'reset'));
   }
@@ -321,7 +324,9 @@ export function ruleOf(fault: string): MembershipRule | undefined {
   return membershipRules.find((rule) => fault.startsWith(`${rule}: `));
 }
 
+/** The phases of the event loop in which a stall can begin. */
 const phases = ['timer', 'io', 'immediate'] as const;
+/** The counters of the SWIM state machine that the outcome reports. */
 const machineCounts = ['refuted-self', 'stalled', 'suspicion-held', 'life-replaced', 'reconnect-tried'] as const;
 /** Interval between two checks of the member lists. */
 const pollIntervalMs = 250;

@@ -15,7 +15,10 @@ export interface WatchedMembership {
   readonly updateCount: number;
   /** The node's Lifeguard health score. It is 0 for a healthy node, and higher is worse. */
   readonly healthScore: number;
-  /** Reads a counter of the state machine. */
+  /**
+   * Reads a counter of the SWIM state machine: suspicions about itself that it refuted, stalls of its event loop,
+   * suspicions whose expiry it delayed, members that restarted with a new epoch, and attempts to reach lost members.
+   */
   count(name: 'refuted-self' | 'stalled' | 'suspicion-held' | 'life-replaced' | 'reconnect-tried'): number;
   members(): readonly Member[];
   /** Calls the listener for events from now on. */

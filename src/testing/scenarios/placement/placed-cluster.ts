@@ -100,6 +100,7 @@ export class PlacedCluster {
   /** Starts a node without defining the role. `join` defines it. */
   async startMember(name: string, seeds: readonly string[]): Promise<void> {
     const { isStrict, isStored, isThrottled } = this.kind;
+    // A role needs the registry if it is or was strict, or if the schedule `redefined` may make it so.
     const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
     if (!isStrict) this.checker.wasNonStrict(allSlots);
     const starting = this.sim.start(name, {
@@ -153,6 +154,7 @@ export class PlacedCluster {
   async awaitStable(): Promise<void> {
     // After a partition, the last records are offered for merging within a second.
     const stableMs = this.checker.isSplit ? 1500 : 200;
+    // Wait until the cluster has been stable for `stableMs` without interruption.
     for (let waitedMs = 0, sinceMs = 0; waitedMs - sinceMs < stableMs;) {
       await this.sim.pass(100);
       waitedMs += 100;
@@ -183,11 +185,14 @@ export class PlacedCluster {
       const members = this.sim.node(name).members();
       if (members.length !== size || members.some(({ status }) => status !== 'alive')) return false;
       if (members.some((one) => !this.nodes.has(one.name) || one.epoch !== this.sim.node(one.name).epoch)) return false;
+      // Every node must be a candidate for owning keys.
       if (placement.explain(roleName, 'key').ranked.length !== size) return false;
       if (![...role.owned()].every((slot) => role.isServing(slot))) return false;
       if (role.isStrict !== this.kind.isStrict) return false;
       infos.push(...placement.info());
     }
+    // Numbers of slots: those that a node owns, those that it follows (`copies`), those that lack an up-to-date
+    // follower, and those that are moving to another node.
     const sum = (field: 'owned' | 'copies' | 'incomplete' | 'moving'): number =>
       infos.reduce((total, info) => total + info[field], 0);
     const copies = slots * (Math.min(size, this.kind.copies) - 1);
@@ -200,6 +205,8 @@ export class PlacedCluster {
       this.names.filter((one) => this.nodes.get(one)?.role.isServing(slot) === true),
     );
     if (role.isStrict) this.checker.fenced(slot, name, role.tokenOf(slot));
+    // A slot is partial if it began without the records of its last owner, because that node and its follower were both
+    // gone.
     if (role.isPartial(slot)) this.count('partial');
     const old = role.read(key) ?? new Uint8Array(0);
     const operation = bytesToText(body);
@@ -207,6 +214,7 @@ export class PlacedCluster {
     if (operation === 'delete') return { answer: old, change: { value: undefined } };
     const value = textToBytes([...bytesToList(old), operation].join());
     if (!role.isStrict || !this.kind.isStrict) return { answer: value, change: { value } };
+    // A slot counts as strict once it has confirmed a change in strict mode.
     return { answer: value, change: { value }, confirmed: () => this.checker.becameStrict(slot) };
   }
 }

@@ -68,6 +68,10 @@ export class PlacementClients {
     }
   }
 
+  /**
+   * Makes a call, and checks its response. With `repeat`, placement may retry a call whose outcome is unknown. Returns
+   * false if the call failed.
+   */
   async #use(node: PlacedNode, key: string, operation: 'read' | number, repeat: boolean): Promise<boolean> {
     const check = this.#cluster.checker.begin(key);
     const numbers = await this.#send(node, key, operation, repeat);
@@ -91,6 +95,7 @@ export class PlacementClients {
       const error = ClusterError.from(cause, 'internal');
       cluster.count(error.code);
       if (error.ran === false && typeof operation === 'number') cluster.checker.refused(operation);
+      // A failure is a violation only if success was expected throughout the call.
       if (expectedSuccess && cluster.expectsSuccess) cluster.checker.fail(`a call for ${key} failed: ${error.message}`);
       return undefined;
     }

@@ -50,6 +50,10 @@ async function run(seed: number): Promise<SimOutcome> {
   return toOutcome(cluster.sim.simulator, faults, cluster.counts);
 }
 
+/**
+ * Varies each setting with a different period, so that consecutive rounds cover all combinations. Some schedules need a
+ * particular setting.
+ */
 function chooseConfig(schedule: string, round: number): PlacedClusterConfig {
   return {
     isStrict: round % 3 === 1 || schedule === 'sessionLost',

@@ -46,6 +46,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
    */
   async seedDies(cluster, clients) {
     const { faults } = cluster.sim.network;
+    // `spare` is a machine that runs no node yet.
     const { spare } = cluster;
     const seed = cluster.pick();
     if (spare === undefined) return;
@@ -161,6 +162,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await join(cluster);
     const isMoving = (): boolean =>
       [...cluster.nodes.values()].some(({ placement }) => placement.info()[0]?.moving !== 0);
+    // Wait until slots begin to move, which is expected about 5 s after the join.
     await cluster.sim.pass(4900);
     await cluster.sim.simulator.runUntil(isMoving, 600);
     clients.call(10);
@@ -171,8 +173,8 @@ export const schedules: Readonly<Record<string, Schedule>> = {
 
   /** Restarts the nodes gracefully, one at a time. No call may fail. */
   async rollingRestart(cluster, clients) {
-    // After an earlier cut, a connection stalls until it retransmits, which takes at most as long again as the cut
-    // lasted.
+    // After an earlier cut (`piecesHeld` counts the data that it delayed), a connection stalls until it retransmits.
+    // That takes at most as long as the cut lasted, and so at most as long as the run so far.
     if (cluster.sim.network.faults.counts.piecesHeld > 0) await cluster.sim.pass(cluster.sim.simulator.now());
     if (cluster.kind.isStrict && cluster.nodes.size < 3) await join(cluster);
     await cluster.awaitStable();
@@ -234,6 +236,8 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await cluster.awaitStable();
     const isStrict = random.below(4) === 0 ? kind.isStrict : !kind.isStrict;
     cluster.kind = { ...kind, isStrict, copies: random.below(2) === 0 ? 2 : 3 };
+    // The index of the restart that is a crash. One past the last node adds a restart, and any higher index means no
+    // crash.
     const crashAt = random.below(2 * cluster.nodes.size);
     const names = [...cluster.names, ...(crashAt === cluster.nodes.size ? [cluster.pick()] : [])];
     for (const [index, name] of names.entries()) {
@@ -266,7 +270,8 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
 
   /**
    * A data directory restored from a backup looks intact, and its node may define the role long before the others do.
-   * All nodes are members by then, as they are when a registry with a wiped voter regains its majority.
+   * It must not serve its old records. All nodes become members before any defines the role, as happens when they have
+   * all waited for the registry.
    */
   async restoredFolder(cluster, clients) {
     const { names, sim, kind } = cluster;

@@ -273,6 +273,7 @@ export class RaftLab {
     const deliveries = this.#random.below(100) < repeatPercent ? 2 : 1;
     for (let delivery = 0; delivery < deliveries; delivery += 1) {
       if (this.#random.below(100) < losePercent) continue;
+      // A duplicate is delayed much longer, so that it arrives out of order.
       const delayMs = (this.#random.below(1000) / 1000) * delayMaxMs * (delivery * 20 + 1);
       this.simulator.setTimer(after(this.simulator.now(), delayMs), () => {
         if (this.cuts.has(`${from.id}>${to}`)) return;

@@ -78,6 +78,7 @@ export class RegistryChecker {
       const { revision } = event;
       const before = last;
       last = revision;
+      // A change event must have a higher revision than the one before, and no known write may lie between the two.
       const isNext = revision > before && !written.some((other) => other > before && other < revision);
       if (event.type !== 'snapshot' && !isNext) this.faults.push(`a watch went from revision ${before} to ${revision}`);
       for (const entry of event.type === 'snapshot' ? event.entries : event.changes) {

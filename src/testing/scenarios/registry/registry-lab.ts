@@ -130,6 +130,7 @@ export class RegistryLab {
    * such byte.
    */
   corrupt(name: string, at: number): boolean {
+    // `names` is the file system of the simulated disk.
     const { names } = this.network.machine(name).disk;
     const path = names.filePaths
       .filter((one) => /registry-.*\.segment$/.test(one))
@@ -142,6 +143,7 @@ export class RegistryLab {
       byte.map((bits) => bits ^ 4),
       at,
     );
+    // Mark the change as synced, so that a power failure does not undo it.
     file.makeSafe(file.takeDirty());
     return true;
   }

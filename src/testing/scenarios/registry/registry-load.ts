@@ -87,6 +87,7 @@ export class RegistryLoad {
 
   async #useKey(registry: Registry): Promise<void> {
     const path = paths[this.#random.below(paths.length)] ?? paths[0];
+    // 0 writes unconditionally, 1 only reads, and 2 reads and then does a compare-and-set.
     const kind = this.#random.below(3);
     const entry = kind === 0 ? undefined : await this.#read(registry, path);
     if (kind === 1) return;
@@ -100,6 +101,8 @@ export class RegistryLoad {
       this.counts.writes += 1;
     } catch (cause) {
       const error = ClusterError.from(cause, 'internal');
+      // A write with an unknown outcome may take effect at any later time. Revision 0 marks a value that must never
+      // appear.
       if (mayHaveRun(error)) this.#checker.called(path, { start, end: Infinity, call });
       else this.#checker.saw(value, 0);
       if (error.code !== 'conflict') throw error;

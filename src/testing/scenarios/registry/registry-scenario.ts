@@ -123,6 +123,7 @@ class RegistryRun {
   }
 
   #corruptLog(voter: string): void {
+    // Corrupt at most one log in a run.
     if (this.#counts['damagedLogs'] !== undefined || !this.#lab.servers.has(voter)) return;
     this.#kill(voter, 'process');
     if (this.#lab.corrupt(voter, this.#random.below(300))) addCount(this.#counts, 'damagedLogs');

@@ -50,6 +50,7 @@ export class SimChannels {
     for (const [end, other] of [...this.#open].filter(([one]) => one.host === host)) {
       const { listener } = end;
       this.#close(end, other);
+      // `complete` runs the callback in the machine's event loop, as an I/O event.
       if (!isKilled) this.#network.machine(host).loop.complete(() => listener?.closed());
     }
   }
@@ -68,14 +69,15 @@ export class SimChannels {
   }
 
   #send(from: ChannelEnd, to: ChannelEnd, item: Uint8Array | 'close'): void {
+    // A longer queue already has a transmission scheduled.
     if (from.queue.push(item) === 1) this.#transmit(from, to);
   }
 
   #transmit(from: ChannelEnd, to: ChannelEnd): void {
     const { simulator, faults } = this.#network;
     if (to.listener === undefined) return;
-    // Use the delays of datagrams, because a cut stops a simulated connection in both directions. This way, a one-way
-    // cut can deliver a request and hold its response.
+    // Use the network model of datagrams, whose delay is `undefined` for a lost one. The model of connections would
+    // stop both directions at any cut, whereas here a one-way cut can deliver a request and hold its response.
     const delayMs = faults.datagramDelayMs(from.host, to.host, 1);
     simulator.setTimer(after(simulator.now(), delayMs ?? retransmitMs), () => {
       if (delayMs === undefined) this.#transmit(from, to);

@@ -47,6 +47,7 @@ export class RolloutChecker {
     for (const [other, sinceMs] of this.#openSinceMs) if (nowMs >= sinceMs + timeoutMs) this.#openSinceMs.delete(other);
     this.#ids.set(device, id);
     const { size } = this.#openSinceMs.set(device, nowMs);
+    // Report only each new maximum, so that one violation is not repeated for every order.
     if (size > atOnce && size > this.openMax) {
       this.faults.push(`${size} devices had an order at once, with a limit of ${atOnce}`);
     }

@@ -64,6 +64,7 @@ class RolloutRun {
     this.#cluster = new SimCluster(seed, names);
     this.#fleet = new SimFleet(this.#cluster);
     this.#random = this.#cluster.simulator.random.fork('rollouts');
+    // Only even seeds use replication (`copies`).
     this.#options = seed % 2 === 0 && copies !== undefined ? { ...plain, copies } : plain;
     this.#checker = new RolloutChecker({ atOnce: plan.atOnce, timeoutMs: timeoutMs - deadlineSlackMs });
     for (const name of names) this.#cluster.network.machine(name, { wallClockOffsetMs: this.#random.below(1000) });
@@ -116,11 +117,13 @@ class RolloutRun {
     const unusual = ['slow', 'slow', 'slow', 'slow', 'fails', 'refuses', 'hangs', 'deaf'] as const;
     const behaviours = Array.from({ length: devices }, (_, index): UpdateBehaviour => {
       if (isBadFirmware) return index % 5 === 0 ? 'fails' : 'quick';
+      // The first devices of every 250 are unusual. The list is shuffled below.
       return unusual[index % Math.min(devices, 250)] ?? 'quick';
     });
     const absent: UpdatingDevice[] = [];
     shuffle(this.#random, behaviours);
     for (const [index, habit] of behaviours.entries()) {
+      // With good firmware, one device in 20 already has the target version `2`, and one in 20 is offline at first.
       const device = new UpdatingDevice(world, `lamp/l${index}`, habit, !isBadFirmware && index % 20 === 1 ? '2' : '1');
       this.#devices.push(device);
       if (!isBadFirmware && index % 20 === 2) absent.push(device);
@@ -143,6 +146,7 @@ class RolloutRun {
     );
   }
 
+  /** Kills the leader once `afterOrders` more devices have got an order, and restarts its node later. */
   async #killLeader(afterOrders: number): Promise<void> {
     const [cluster, checker] = [this.#cluster, this.#checker];
     const { node, state } = await this.#status();

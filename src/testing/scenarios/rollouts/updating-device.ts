@@ -48,6 +48,7 @@ export class UpdatingDevice {
   }
 
   connect(node = this.#world.pickNode()): this {
+    // The handlers of this connection. If `#handlers` differs, the connection has ended or was replaced.
     let own: DeviceClientHandlers | undefined;
     this.node = node;
     this.#world.fleet.accept(node, {
@@ -134,6 +135,7 @@ export class UpdatingDevice {
     this.#event = event;
     const outcome = await handlers?.onMessage(this.#toMessage('event/firmware', event, 1));
     if (outcome === undefined || handlers !== this.#handlers || event !== this.#event) return;
+    // The node could not store the event, so reconnect and resend it.
     if (outcome === 'retry') {
       this.disconnect();
       this.onNodeLost(1000);

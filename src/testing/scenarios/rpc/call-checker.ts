@@ -4,6 +4,7 @@ import { ClusterError } from '../../../base/errors.js';
 export interface CallLeftovers {
   /** Number of calls whose promise has not settled. */
   readonly open: number;
+  /** For each node, the calls still in flight that it has made, and those that it is serving. */
   readonly nodes: readonly { readonly name: string; readonly made: number; readonly served: number }[];
   /** Number of open streams, counted at both ends. */
   readonly streams: number;

@@ -36,6 +36,7 @@ export interface RpcSeedOptions {
   readonly faults?: number;
 }
 
+/** The service under test. `once` must run at most once for each call, while `again` may be retried. */
 const worker = defineService('seed.worker', {
   version: '1.0.0',
   methods: {
@@ -89,7 +90,8 @@ class RpcRun {
     this.#random = this.#simulator.random.fork('schedule');
     this.#options = options;
     this.#names = Array.from({ length: options.nodes }, (_, index) => `n${index + 1}`);
-    // Use the codec of complete nodes, so that its shape definitions are exposed to the faults too.
+    // Use the codec of complete nodes. It keeps state for each link (the definitions of object shapes), which the
+    // faults must not break.
     const clusterOptions = { links: { silentMs: 600 }, codec: createMsgpackCodec() };
     this.#cluster = new MemoryRpc(this.#simulator, this.#simulator.random, clusterOptions);
   }
@@ -196,6 +198,7 @@ class RpcRun {
       this.#open -= 1;
       const key = `${kind} ${outcome}`;
       addCount(this.#outcomes, key);
+      // Mix the outcome into the fingerprint of the run, by which two runs of one seed are compared.
       this.#simulator.mark(key.length);
       this.#checker.settled(kind, this.#simulator.now() - startedAt, timeoutMs);
     };

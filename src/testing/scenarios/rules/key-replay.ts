@@ -20,7 +20,8 @@ import {
 interface SideState {
   readonly state: KeyState;
   /**
-   * Index in `runs` of the last run matched on this side. Outputs start in order, so the next one must come after it.
+   * Index in the history's `runs` of the last action run matched on this side, or -1. Outputs start in order, so the
+   * next one must come after it.
    */
   readonly lastRun: number;
   /** The events that this side has processed, as indexes in `sent`. */
@@ -31,8 +32,9 @@ interface SideState {
 
 /** A node of the search: one possible explanation of a prefix of the history. */
 interface Replay {
-  /** Index of the next event in `taken`. */
+  /** Index of the next event in the history's `taken`, the events that the cluster has processed. */
   readonly next: number;
+  /** The side of the majority, or the whole cluster while there is no partition. */
   readonly main: SideState;
   /** The isolated side, which exists only during a partition. */
   readonly apart: SideState | undefined;
@@ -90,6 +92,7 @@ export class KeyReplay {
   /** Returns `undefined` if some execution explains the history, and otherwise the reason why none does. */
   findError(): string | undefined {
     const state = new KeyState(this.#key);
+    // A rule with a schedule (`nextAt`) has a timer from the start, without any event.
     if (this.#machine.plan.nextAt !== undefined) this.#machine.watch(state, this.#history.startMs);
     const main = { state, lastRun: -1, counted: [] };
     const open: Replay[] = [{ next: 0, main, apart: undefined, mergedMs: undefined, explained: [] }];
@@ -107,6 +110,10 @@ export class KeyReplay {
     return this.#bestFailure.text;
   }
 
+  /**
+   * True if all events are consumed, the partition is over, no timer is overdue, each sent event was processed or
+   * excusably lost, and each action run is matched.
+   */
   #isComplete(replay: Replay): boolean {
     const { sent, taken, runs, outages, endMs } = this.#history;
     if (replay.next < taken.length || replay.apart !== undefined) return false;
@@ -144,11 +151,15 @@ export class KeyReplay {
     if (sideState.counted.includes(index)) {
       return this.#fail(replay, `the event ${this.#describe(value, sentMs)} counts twice`);
     }
+    // `usedMs` is the time of the key's last event, and time never goes back for a key.
     const eventMs = Math.max(Math.floor(taken.arrivedMs), sideState.state.usedMs);
     const dueMs = this.#machine.dueMs(sideState.state);
+    // A timer that is clearly earlier than the event must fire first. `tieMs` is the tolerance within which either
+    // order is allowed.
     if (dueMs < eventMs - tieMs) return [];
     const state = copyState(sideState.state);
     const event = { topic: '', value, headers: {}, source: '', captures: {}, variables: undefined };
+    // Keep the event's time before the timer, because this branch of the search lets the event come first.
     this.#machine.take(state, event, Math.min(eventMs, dueMs - 1));
     // A blank key with no timer is not stored, so the time of its last event is forgotten too.
     if (state.isBlank && this.#machine.dueMs(state) === Infinity) state.usedMs = 0;
@@ -160,8 +171,8 @@ export class KeyReplay {
   #fire(replay: Replay, side: Side): Replay[] {
     const sideState = replay[side];
     if (sideState === undefined) return [];
-    // An old event can open a window that is due immediately. The alarms that a merge has ended are also announced
-    // immediately.
+    // A timer cannot fire before the key's last event, although an old event can open a window that is already due.
+    // `ended` holds the alarms that a merge has ended, whose outputs are due from the time of the merge.
     const { usedMs, ended } = sideState.state;
     const dueMs = Math.max(
       this.#machine.dueMs(sideState.state),
@@ -192,6 +203,8 @@ export class KeyReplay {
     const fromMs = this.#partition?.fromMs;
     if (fromMs === undefined || replay.apart !== undefined || replay.mergedMs !== undefined) return [];
     const [beforeMs, afterMs] = [taken[replay.next - 1]?.takenMs ?? 0, taken[replay.next]?.takenMs ?? Infinity];
+    // The sides can diverge only around the start of the partition. The isolated node may lack the changes of the last
+    // `replicationMaxMs` before it.
     if (beforeMs > fromMs + tieMs || afterMs < fromMs - replicationMaxMs) return [];
     if (this.#machine.dueMs(replay.main.state) < fromMs - replicationMaxMs) return [];
     // Both sides continue a schedule. A blank state has no schedule, and would end it by winning the merge.
@@ -227,6 +240,7 @@ export class KeyReplay {
     return isStored && other.isPartial === true && needsHistory(this.#machine.plan);
   }
 
+  /** True if the partition has ended before `atMs`, so that the sides must merge first. */
   #isMergeDue({ apart }: Replay, atMs: number): boolean {
     return apart !== undefined && atMs > (this.#partition?.untilMs ?? 0);
   }
@@ -246,6 +260,8 @@ export class KeyReplay {
     const untilMs = latestMs(outages, dueMs);
     const matches: Replay[] = [];
     for (const [index, run] of runs.entries()) {
+      // The run must follow the last matched one, and lie between shortly before the due time and the latest acceptable
+      // time.
       if (index <= sideState.lastRun || run.atMs <= dueMs - 100 || run.atMs > untilMs) continue;
       if (normalize(run.output) !== normalize(output)) continue;
       const explained = [...new Set([...replay.explained, index])].toSorted((left, right) => left - right);
@@ -255,6 +271,7 @@ export class KeyReplay {
         [side]: { ...sideState, lastRun: index, state: withAlarmId(sideState.state, run) },
       });
     }
+    // Reverse them, so that the depth-first search pops the earliest match first.
     if (matches.length > 0) return matches.toReversed();
     const next = runs.find((_run, index) => !replay.explained.includes(index));
     const got = next === undefined ? 'nothing' : this.#describe(next.output, next.atMs);

@@ -21,11 +21,13 @@ import {
  * fails.
  */
 export function findRuleErrors(plan: RulePlan, history: RuleHistory): string[] {
+  // `taken` are the events that an owner node has processed. An outage with `apart` is a partition.
   const { sent, taken, outages } = history;
   const runs = withoutRepetitions(history.runs);
   // Ids may repeat after a partition: both sides report the same clock-aligned window, each with its own events.
   const faults = outages.some(({ apart }) => apart !== undefined) ? [] : findSharedIds(runs);
   const keys = new Set([...sent, ...runs].map(({ key }) => key));
+  // A rule with a schedule runs under one fixed key, even without events.
   if (plan.nextAt !== undefined) keys.add(singleKey);
   for (const key of keys) {
     const own = {

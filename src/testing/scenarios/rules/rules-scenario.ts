@@ -44,7 +44,7 @@ const keyed = 'from: /in/{device}\neach: device\n';
 const sums = 'aggregate: { sum: { sum: value.t }, all: { collect: value.n } }';
 /**
  * The rules under test. Events come at half seconds and timers fire at whole seconds, so network delay never decides
- * their order.
+ * their order. The rules named `round-*` are aligned to the wall clock, so they run only with correct clocks.
  */
 const ruleSources = {
   hysteresis: `${keyed}alarm: { raise: value.t > 6, clear: value.t < 3, severity: { major: value.t > 8 } }`,
@@ -144,6 +144,7 @@ class RulesRun {
 
   #watchOwner(owner: string, runner: RuleRunner): void {
     runner.watch(this.#rule().name, ({ outcome, message }) => {
+      // `fired` reports a timer, and not a processed event.
       if (outcome === 'fired') return;
       const event = must(this.#findSent(message.value), 'an event that was sent');
       const arrivedMs = must(this.#arrivedMs.get(event), 'an event that has arrived');
@@ -194,9 +195,9 @@ class RulesRun {
     const cluster = this.#cluster;
     const links = names.flatMap((name) => cluster.node(name).parts.links().links());
     const forMs = 200 + this.#random.below(7000);
-    // An isolated node takes over only after half a minute. Both sides then change keys, and a merge follows. Events
-    // that the node forwards would not wait that long, so a long partition is used only for a node that receives no
-    // events.
+    // An isolated node takes over the keys of the others only after half a minute. Both sides then change keys, and a
+    // merge follows. Events that the isolated node must forward would time out before that, so a long partition is used
+    // only for a node that receives no events.
     const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findReceiver();
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
@@ -234,6 +235,8 @@ class RulesRun {
   async #recordOutage(victim: string, fail: () => Promise<void>): Promise<void> {
     const cluster = this.#cluster;
     const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findReceiver();
+    // The millisecond within a second at which the failure hits. Stop 200 ms before it, to select the devices that keep
+    // sending.
     const moment = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
     await this.#passUntil((moment + 800) % 1000);
     if (isRisky) this.#sending = this.#sendingAtRisk;
@@ -286,8 +289,8 @@ class RulesRun {
   }
 
   /**
-   * Returns a function that gives the end of a returning node's wait for a lease. A node that rejoins before the others
-   * have taken its slots keeps them, but gets no lease for 2 s.
+   * Returns a function that gives the time until which a rejoined node cannot serve its slots, or 0. A node that
+   * rejoins before the others have taken its slots keeps them, but gets no lease (permission to serve them) for 2 s.
    */
   #watchReturn(): () => number {
     const { simulator } = this.#cluster;

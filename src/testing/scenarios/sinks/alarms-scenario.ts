@@ -29,6 +29,10 @@ export const alarmsScenario: SimScenario = {
 };
 
 const names = ['a', 'b', 'c'];
+/**
+ * `reset` and `silent` kill the node, with and without resetting its connections. `cut` partitions it, and `clock`
+ * makes its wall clock jump.
+ */
 const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', 'clock', ...diskOutages, ...grayFailures] as const;
 const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
 const senders = 6;
@@ -66,6 +70,7 @@ class AlarmsRun {
       node: withReplication(names),
     });
     this.#fleet = new SimFleet(this.#rules.cluster, createTimedProtocol());
+    // Nodes distrust a jump of their own clock, as real nodes do.
     this.#rules.cluster.doubtsJumps = true;
     this.#clock = this.#rules.cluster.network.machine('clients').clock;
     this.#random = this.#rules.cluster.simulator.random.fork('devices');
@@ -106,6 +111,7 @@ class AlarmsRun {
   async #sendAll(): Promise<void> {
     let device: Device | undefined;
     while (this.#isSending) {
+      // Create a device at the start, and after each unacknowledged burst.
       if (device?.openCount !== 0) {
         device = { name: `d${this.#devices.length}`, reports: [], openCount: 0 };
         this.#devices.push(device);
@@ -126,6 +132,7 @@ class AlarmsRun {
     const outcomes: Promise<unknown>[] = [];
     let storedCount = 0;
     const send = ({ isHot, id }: Report): void => {
+      // `keep` publishes a report durably. The outcome `kept` is its acknowledgement.
       const stored = durablePublisher.keep(`/in/${device.name}`, isHot, { id });
       outcomes.push(stored.then(({ kind }) => (storedCount += Number(kind === 'kept'))));
     };

@@ -30,6 +30,10 @@ const tickMs = 400;
  * they share a batch. Most faults then hit a batch that has not been sent yet.
  */
 const slowClients = { count: 24, periodTicks: 11, lingerMaxMs: 1000 };
+/**
+ * `reset` and `silent` kill the node, with and without resetting its connections. `cut` partitions it, and `skew` does
+ * so asymmetrically. `removal` deletes its files, and `clock` makes its wall clock jump.
+ */
 const faultKinds = [
   'reset',
   'pause',
@@ -91,6 +95,7 @@ class ReportsRun {
     this.#brokers = new SimBrokers(seed, names, { slots: 4 }, { ...withReplication(names), lingerMaxMs });
     const fleet = new SimFleet(this.#brokers.cluster, createTimedProtocol());
     this.#fleet = fleet;
+    // Nodes distrust a jump of their own clock, as real nodes do.
     this.#brokers.cluster.doubtsJumps = true;
     this.#brokers.openDevices = async (node) => {
       await fleet.open(node, true);
@@ -170,6 +175,8 @@ class ReportsRun {
         const { client } = one;
         const isDue = (one.ticks += 1) % one.periodTicks === 0 && this.#isSending;
         const isWaiting = client.state === 'connecting' || client.openCount > 0;
+        // Count the ticks in which the client has waited without a new acknowledgement. After 20 of them, it
+        // reconnects.
         one.quietTicks = isWaiting && client.acknowledged.size === one.acknowledged ? one.quietTicks + 1 : 0;
         one.acknowledged = client.acknowledged.size;
         if (client.state === 'away' || one.quietTicks > 20) {
@@ -190,6 +197,7 @@ class ReportsRun {
     client.publish(isRaw ? `plant/${name}` : `meter/${name}/report`, payload, qos);
   }
 
+  /** Called after each CONNACK, when the client resends its unacknowledged reports. */
   #countResends(client: SimMqttClient): void {
     for (const report of this.#reports) {
       const isSentAgain = report.client === client && !client.acknowledged.has(report.payload);

@@ -80,6 +80,10 @@ export class SimBoilers {
     }
   }
 
+  /**
+   * Sends reports until one is acknowledged after a failure, or after the sending has stopped. The last report is
+   * therefore always acknowledged.
+   */
   async #runBoiler(boiler: Boiler): Promise<void> {
     const random = this.#random;
     let hasFailed = false;
@@ -89,7 +93,9 @@ export class SimBoilers {
       hasFailed ||= !isAcknowledged
     ) {
       const wasHot = (boiler.reports.at(-1)?.t ?? 0) > hotAbove;
+      // After a failure, switch between hot and cool, so that a late report would give the wrong alarm state.
       const isHot = hasFailed ? !wasHot : random.below(3) === 0;
+      // The fraction makes each temperature unique.
       const t = (isHot ? 90 : 20) + boiler.reports.length / 1000;
       const report = boiler.hasClock ? { t, ts: Math.floor(this.#clock.wallMs()) } : { t };
       boiler.reports.push(report);
