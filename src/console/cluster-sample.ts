@@ -129,6 +129,7 @@ export class ClusterSample {
 
   async #fetchStats(node: string, seen: ReadonlyMap<string, string>, poll: NodePoll): Promise<void> {
     const isSmall = seen.size <= smallClusterMax;
+    // `rowsMax` limits the lists in the response, such as subscriptions. A large cluster gets fewer rows per node.
     const query: SummaryQuery = { rowsMax: isSmall ? smallClusterMax : 3, metrics };
     try {
       const stats = await callWire(this.#node.rpc, nodeWires.stats, query, { node, timeoutMs: queryTimeoutMs });

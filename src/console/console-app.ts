@@ -68,12 +68,15 @@ export interface ConsoleParts extends GuardParts {
   readonly readMetrics: () => Promise<Uint8Array>;
   readonly schemas: SchemaRounds;
   readonly sample: ClusterSample;
+  /** Cluster-wide totals about devices, alarms and backlogs. */
   readonly fleet: FleetRecord;
+  /** Returns the programming interface of a feature of the node. */
   readonly api: OperationRequest['api'];
   readonly routes: readonly Route[];
   readonly setPassword: PasswordParts['setPassword'];
   /** All operations, including those without an HTTP route. */
   readonly operations: readonly Operation[];
+  /** Loads the files of the web page. */
   readonly page: ReadPage;
 }
 
@@ -101,8 +104,8 @@ const shortBodyBytesMax = 65_536;
  */
 const [turnBytes, requestBytes] = [100_000, 8192];
 /**
- * An identical poll is written to the audit log at most once in `pollAuditMs`, unless there are more than
- * `auditedPollsMax` different polls.
+ * A poll is a request that a client repeats all the time, such as that of a worker for tasks. An identical poll is
+ * written to the audit log at most once in `pollAuditMs`, unless there are more than `auditedPollsMax` different polls.
  */
 const [pollAuditMs, auditedPollsMax] = [3_600_000, 10_000];
 
@@ -145,11 +148,13 @@ export class ConsoleApp {
     const { logger, metrics } = this.#parts;
     const response = await this.#dispatch(request, pending).catch((error: unknown) => {
       const failed = errorToResponse(error);
+      // `request.gone` is cancelled when the client disconnects.
       if (failed.status === 500 && !request.gone.cancelled) {
         logger.warn('an HTTP request failed', { path: request.path.slice(0, 200), error });
       }
       return failed;
     });
+    // Only a live response has `run`.
     const status = String('run' in response ? 200 : response.status);
     consoleMetrics.requests.in(metrics, { status }).add();
     return response;
@@ -188,6 +193,7 @@ export class ConsoleApp {
     const { principal } = first;
     const dueAt = after(clock.now(), this.#parts.recheckMs);
     return withBody(request, pending, bodyBytesMax, async (whole) => {
+      // `first.principal` is a new object once the caller's permissions have changed.
       const isCurrent = first.principal === principal && clock.now() < dueAt;
       const caller = isCurrent ? first : await this.guard.admit(request);
       return caller instanceof Caller ? this.#respondToApi(whole, caller) : caller;
@@ -276,6 +282,7 @@ export class ConsoleApp {
     let result = 'done';
     let response: unknown;
     try {
+      // Refuses a user who must first replace an initial password.
       requireOwnPassword(caller, operation.http);
       operation.admit(input, caller);
       response = await operation.answer(input, this.#createRequest(request, caller));
@@ -286,8 +293,8 @@ export class ConsoleApp {
     } finally {
       if (audit !== undefined) {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, response) };
-        // Log common requests separately, so that producers cannot push the entries of administrators out of the audit
-        // log.
+        // Requests that need no administrative permission (`right`), such as those of producers, go to a separate part
+        // of the audit log, as do refused ones. They therefore cannot push out the entries of administrators.
         const isCommon = right === undefined || findNamedPermission(operation, caller) !== undefined;
         const kind = isCommon || result === 'unauthorized' ? 'other' : 'administration';
         const entry = { ...caller.author, from: request.from, ...change, result };
@@ -404,8 +411,8 @@ async function withBody(
 }
 
 /**
- * True if the node serves this path in its current state. A stopping node still accepts `settle`, because it waits for
- * the tasks of its workers.
+ * True if the node serves this path in its current state. A stopping node still accepts `/api/work/settle`, with which
+ * external workers report finished tasks, because it waits for those tasks.
  */
 function isServed({ state }: ConsoleNode, path: string): boolean {
   return state === 'running' || (state === 'stopping' && path === '/api/work/settle');

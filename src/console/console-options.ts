@@ -17,7 +17,10 @@ const account = fields({
   mayChange: boolean(),
 });
 
-/** A program may pass its own records of users, which have more fields. */
+/**
+ * Accepts any object with a password, because a program may pass its own user records, which have more fields. `code`
+ * declares an option that only a program can set, not a configuration file.
+ */
 const ownAccount = code<ConsoleAccount>(expected, (user) => {
   const password = readField(user, 'password');
   return typeof password === 'string' && password !== '';

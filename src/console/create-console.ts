@@ -55,6 +55,7 @@ class ConsoleOnNode implements NodeConsole {
     // A stopping node ends only the live responses. The server closes afterwards, so that probes get responses until
     // the node has stopped.
     const forgetModule = node.parts.onStop('console', () => this.#endLiveResponses());
+    // `members$` completes when the node has stopped.
     const end = node.members$.subscribe({ complete: () => void this.stop() });
     this.#forget = () => {
       forgetModule();
@@ -119,6 +120,7 @@ class ConsoleOnNode implements NodeConsole {
     this.#server = server;
   }
 
+  /** Closes the event streams and WebSockets, which would otherwise never end. */
   async #endLiveResponses(): Promise<void> {
     // If the start failed, its caller already has the error.
     const [loaded] = await Promise.allSettled([this.#loading, this.#starting]);

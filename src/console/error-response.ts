@@ -44,6 +44,7 @@ export function jsonResponse(value: unknown, status = 200): PlainResponse {
 
 /** Creates the JSON response for the result of an operation, which can have any size and is encoded in time slices. */
 export async function longJsonResponse(clock: Clock, value: unknown): Promise<PlainResponse> {
+  // The result may be a page of a list whose JSON was already built while measuring its size.
   const page = findPageJson(value);
   if (page === undefined) return bodyToResponse(await writeResponseToSend(clock, value, ['', '\n']), 200);
   return bodyToResponse(await finishSoon(clock, textToBytesInSlices(`${page}\n`)), 200);

@@ -94,6 +94,7 @@ export class HttpListener {
     // A pipelined response that waits behind another one has no socket yet, and gets no `close` event if the client
     // leaves.
     if (response.socket === null) gone.listen(this.#closingOf(request.socket).listen(() => gone.cancel(clientGone)));
+    // Only a TLS socket has the property `encrypted`.
     if ('encrypted' in request.socket) response.setHeader('strict-transport-security', 'max-age=86400');
     const mountName = findMountWithoutSlash(request);
     if (mountName !== undefined) {
@@ -113,13 +114,14 @@ export class HttpListener {
     body.discard();
     if (gone.cancelled) return;
     if (!body.leavesConnectionUsable) response.setHeader('connection', 'close');
+    // Only a live response has `run`.
     if ('run' in result) await this.#runLive(response, result, gone);
     else this.#countUnread(response, writePlain(response, result, request.method === 'HEAD'));
   }
 
   /**
-   * Charges a body that is still buffered to the connection's reader. The files of the page are the same bytes for all
-   * clients, so they count once.
+   * Counts a body that the client has not read yet in the connection's `SlowReader`. It is passed by reference, so that
+   * the files of the page, which are the same bytes for all clients, count only once.
    */
   #countUnread(response: ServerResponse, body: Uint8Array): void {
     if (response.writableLength === 0) return;

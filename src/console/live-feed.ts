@@ -104,6 +104,8 @@ export class LiveFeed {
     const atMs = clock.wallMs();
     const written = findWritten(clock);
     const known = written.find(event, this);
+    // `writeResponseJson` returns a string for a small event, and a promise for a large one that it encodes in time
+    // slices.
     const json =
       known === undefined
         ? writeResponseJson(clock, { atMs, topic, value, headers, source })

@@ -18,6 +18,7 @@ export function describeRoutes(routes: readonly Route[], services: ServicePaths)
     openapi: '3.1.0',
     info: { title: 'scalebus', version: packageVersion, description: 'The HTTP interface of a node.' },
     servers: [{ url: '..' }],
+    // The empty alternative allows requests without a login.
     security: [{ token: [] }, { password: [] }, {}],
     paths,
     components: {
@@ -28,6 +29,8 @@ export function describeRoutes(routes: readonly Route[], services: ServicePaths)
 }
 
 function describeRoute({ method, path, query, body, operation }: Route): unknown {
+  // `right` is the required permission as `[action, area]`. `events` describes the server-sent events of a streaming
+  // endpoint, and `differs` says how the endpoint differs from its CLI command.
   const { summary, right, events, differs } = operation;
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name);
   const inPath = names.map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } }));

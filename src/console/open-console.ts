@@ -66,6 +66,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const { clock, logger, metrics, access } = node.parts;
   const { sample, fleet, schemas } = serveConsole(node);
   const audit = auditOf(node);
+  // The `devices` permission can select devices by label, so the labels must be known before requests are served.
   await followLabels(node);
   const logins = openLogins(node, options);
   // Once true, this stays true: deleting the last account must not open the console to everyone.
@@ -93,6 +94,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   });
   const { origins = [], socketsMax = 10_000, trustedProxies = [] } = options;
   const port = new ConsolePort(node.parts, proxiesToRanges(trustedProxies));
+  // Accounts for the bytes that slow clients have not read yet. A node without such a budget sets no limit.
   const unread = node.parts.unread ?? new UnreadBytes(Infinity);
   const listener = new HttpListener(app, { clock, logger, corsOrigins: options.corsOrigins }, port, unread);
   const sockets = new SocketListener({
@@ -137,6 +139,10 @@ function throttleServer(server: Server, clock: Clock, hasTls: boolean): void {
   throttleRequests(server, clock, pipelinedMax);
 }
 
+/**
+ * Makes the server refuse connections when the process is about to run out of file descriptors, so that some remain for
+ * storage and for the links between nodes.
+ */
 function withFileReserve(server: Server, { parts: { clock, logger, metrics } }: ClusterNode): Server {
   enforceFileReserve(server, 'operators', {
     counter: countAcceptFailures(metrics),
@@ -162,6 +168,7 @@ async function createServer(tls: ConsoleSettings['tls'], files: WatchedFiles): P
     headersTimeout: requestMs,
   };
   if (tls === undefined) return createHttpServer(limits);
+  // `ca` and `crl` only serve to verify client certificates, so they are omitted without mutual TLS.
   const { mutual = false, ca, crl: _crl, ...own } = tls;
   if (mutual && !ca) throw new ClusterError('invalid-options', 'option tls: give ca with mutual');
   const server = createHttpsServer({ ...limits, handshakeTimeout: requestMs, requestCert: mutual });

@@ -1,6 +1,12 @@
 /**
- * The HTTP endpoints that the console declares itself. All others come from the features. In each declaration, `right`
- * is the permission that it requires, and `answer` is its handler.
+ * The HTTP endpoints that the console, the web server of a node, declares itself. All others come from the features. In
+ * each declaration:
+ * - `right` is the required permission. `every-login` admits any authenticated user.
+ * - `answer` is the handler.
+ * - `tenants: 'by-view'` opens the endpoint to the users of tenants, whose handler gets a view of the node that is
+ *   restricted to their tenant.
+ * - `audit` lists the inputs that go into the audit log.
+ * - `commands` are the equivalent CLI commands, and `differs` says how the endpoint differs from them.
  */
 import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
 import type { BusEvent } from '../cluster/bus/api.js';
@@ -68,6 +74,7 @@ export const operations = [
     answer: ({ topic: topics = [], search = '', sample = false, limit = Infinity }, request: OwnRequest) => {
       const { node, caller } = request;
       if (topics.length === 0 && !sample) throw new ClusterError('invalid-options', 'give topic, sample, or both');
+      // Charge the memory of the patterns to the caller while the response is open.
       request.hold(weighPatterns(topics));
       const feedRequest = { topics, search, sample, eventsPerSecond: limit, caller };
       return new Live<Omit<BusEvent, 'captures'> & { atMs: number }>((send, end) =>

@@ -47,6 +47,7 @@ export function pageResponse(files: ReadonlyMap<string, PageFile>, request: Cons
   const name = path.slice(1) || 'index.html';
   const file = files.get(name);
   if (file === undefined) return refusal(404, `there is no ${path}`);
+  // The header lists `gzip`, and does not rule it out with `q=0`.
   const isPacked = /\bgzip\b(?!; ?q=0(?!\.0*[1-9]))/.test(readHeader(request, 'accept-encoding') ?? '');
   return {
     status: 200,

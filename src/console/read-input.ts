@@ -81,6 +81,10 @@ function spellingsOf(shape: Shape, name: string): readonly string[] {
   return [name, ...bothCases(name), ...(withUnit === undefined ? [] : bothCases(withUnit))];
 }
 
+/**
+ * Validates the input. With `from` set to `text`, all values are strings, as in a query, and are converted to the types
+ * of their fields. With `code`, they already have those types.
+ */
 function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'text'): ResolvedShape<S> {
   for (const [name, { traits }] of Object.entries(shape)) {
     if (traits.required !== true || spellingsOf(shape, name).some((key) => key in given)) continue;
@@ -125,9 +129,11 @@ const readAhead = new WeakMap<Uint8Array, () => unknown>();
 function* readInSlices(body: Uint8Array): Sliced<unknown> {
   if (body.length === 0) return undefined;
   const text = bytesToText(body);
+  // Dense JSON has so many objects and arrays that parsing it would need too much memory.
   if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
   yield;
   let value: unknown;
+  // While parsing, check that each chunk is plain data that can be sent to another node.
   const chunks = { areData: true };
   try {
     value = yield* parseExactJsonInSlices(

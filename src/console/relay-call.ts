@@ -57,6 +57,8 @@ export async function relayCall(call: RelayedCall, request: OwnRequest): Promise
   const record = (result: string, output?: unknown): void => {
     if (audit === undefined) return;
     const change = { action: findAction(audit, input), subject: findSubject(audit, input, output, call.node), result };
+    // Frequent and refused calls go to a separate part of the audit log, so that they cannot push out the entries of
+    // administrators.
     const isCommon = audit.isFrequent === true || result === 'unauthorized';
     request.record(change, isCommon ? 'other' : 'administration');
   };
@@ -92,12 +94,17 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
   );
   const wire = operation?.wire;
   if (operation === undefined || wire === undefined) throw needsKey(`${call.service}/${call.method}`.slice(0, 200));
+  // An operation that carries messages, such as a publish, counts against the user's message quotas.
   if (isTraffic(operation)) request.countAsTraffic();
   const { node, caller } = request;
   const { audit } = operation;
   return {
+    // A call under a permission for single names, such as `append` to one stream, is routine work and not
+    // administration.
     audit: audit && findNamedPermission(operation, caller) ? { ...audit, isFrequent: true } : audit,
     run: (options) => {
+      // Check the permission. Without a fixed one (`right`), it depends on names in the input, which are validated
+      // first.
       operation.admit(operation.right === undefined ? readNamed(operation, input) : Object(input), caller);
       checkKind(call, wire.method.kind === 'stream');
       // Pass the user's name, so that another node charges the items to this user too, and the history records who gave
@@ -105,6 +112,7 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
       const named = { ...options, headers: { 'scalebus-user': caller.name } };
       const send = (given: unknown): Promise<unknown> => callWire(node.rpc, wire, given, named);
       const items = (given: unknown): AsyncIterable<unknown> => follow(node.rpc, wire, given, named);
+      // An operation's own `relay` function restricts the input and output to what the caller may see.
       if (operation.relay !== undefined) return operation.relay(input, { ...request, call: send, items });
       return call.isStream === true ? items(input) : send(input);
     },
@@ -144,8 +152,8 @@ function checkKind({ method, isStream = false }: RelayedCall, isDeclared: boolea
 }
 
 /**
- * Yields the encoded items of a stream. It fails when the caller's permissions change, because the caller's scope was
- * built into the input.
+ * Yields the encoded items of a stream. It fails when the caller's permissions change, because the stream was opened
+ * with a filter that was derived from the old permissions.
  */
 async function* readItems(
   open: () => unknown,

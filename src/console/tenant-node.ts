@@ -24,6 +24,7 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
     if (typeof rule !== 'object') throw notForTenants();
     return rule;
   };
+  // A method that is marked `isLocal` always runs on this node, whichever node the tenant has requested.
   const place = ({ isLocal }: TenantCall<unknown, unknown>, options: InvokeOptions = {}): InvokeOptions =>
     isLocal === true ? { ...options, node: name } : options;
   const allowed = {
@@ -46,6 +47,7 @@ function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: rea
         const rule = findRule(service, method);
         for await (const item of rpc.invokeStream(service, method, rule.input(input, tenant), place(rule, options))) {
           const own = rule.output(item, tenant);
+          // The translation returns `undefined` for an item that the tenant must not see.
           if (own !== undefined) yield own;
         }
       } catch (error) {

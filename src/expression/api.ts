@@ -3,7 +3,10 @@
  * Expressions are written in CEL, the Common Expression Language, and each is compiled to a function of a message.
  */
 
-/** A message on its way through a rule: a value with the topic that it came on. Steps share it, so it is read-only. */
+/**
+ * A message on its way through a rule: a value with the topic that it came on. All steps (actions and choices) of the
+ * rule share it, so it is read-only.
+ */
 export interface RuleMessage {
   readonly topic: string;
   readonly value: unknown;

@@ -12,7 +12,8 @@ import type { WallClock } from './api.js';
 type BudgetClock = WallClock & Partial<Pick<Clock, 'afterTurn'>>;
 
 /**
- * Maximum steps of one evaluation. A step is the work for one operator, or for `charactersPerStep` characters or bytes.
+ * Maximum steps of one evaluation. A step is the unit in which the CPU time of a tenant's rule expressions is measured:
+ * the work for one operator, or for `charactersPerStep` characters or bytes.
  */
 const evaluationStepsMax = 100_000;
 
@@ -136,6 +137,8 @@ export class Budget {
   /** Throws `overloaded` if the quota is low, so that the sender of an event retries. */
   checkCapacity(what: keyof typeof stepsToBegin): void {
     const nowMs = this.#clock.wallMs();
+    // Within `refusalMs` of a refusal, refuse again without a check. The wall clock may jump back, hence the absolute
+    // value.
     if (Math.abs(nowMs - this.#refusedAtMs[what]) >= refusalMs) {
       if (!this.isLowFor(what)) return;
       this.#refusedAtMs[what] = nowMs;
@@ -180,7 +183,7 @@ export class Budget {
     // Determining the class of an object that may come from another realm is slow.
     if (!Array.isArray(value) && !isPlainObject(value) && !(value instanceof Optional)) this.spend(60);
     const parts = toParts(value);
-    // Listing the fields of a map has already been done, so charge for it even if the next line throws.
+    // `toParts` has already spent time on listing the fields of a map, so count that even if `spend` below throws.
     if (parts !== value) this.#used += parts.length * 2;
     this.spend(4 + parts.length);
     for (const part of parts) this.weigh(part, depth + 1);
@@ -205,7 +208,8 @@ function toParts(value: object): readonly unknown[] {
 
 function instanceToParts(value: object): readonly unknown[] {
   if (value instanceof Optional) return value.hasValue() ? [value.value()] : [];
-  // A date, a duration or an unsigned integer. This test is much faster than those below.
+  // Only a date, a duration or an unsigned integer has a primitive value, and these have no parts. This test is much
+  // faster than those below.
   if (value.valueOf() !== value) return [];
   if (isMap(value)) return [...value.keys(), ...value.values()];
   return isSet(value) ? [...value] : Object.values(value);

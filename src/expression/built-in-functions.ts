@@ -30,8 +30,8 @@ export const dataFunctions: readonly (readonly [name: string, run: (...values: u
 ];
 
 /**
- * Built-in functions that take CEL values, with their signatures. `number` is the CEL type that their numeric results
- * have for the compiler.
+ * Built-in functions that take CEL values, with their signatures. `numberType` is the CEL type that their numeric
+ * results have for the type checker. `dyn` is CEL's type for a value of any type.
  */
 export function typedFunctions(number: 'double' | 'dyn'): readonly TypedFunction[] {
   return [
@@ -62,6 +62,7 @@ function timestamp(value: unknown): Date {
 function toTimeMs(value: unknown, functionName: string): number {
   if (typeof value === 'object' && value !== null && isDate(value)) return value.getTime();
   const timeMs = typeof value === 'string' ? textToTimestamp(value) : countToTimestamp(value);
+  // CEL timestamps range from the year 1 to the year 9999.
   if (timeMs !== undefined && timeMs >= -62_135_596_800_000 && timeMs <= 253_402_300_799_999) return timeMs;
   throw new RangeError(`${functionName}() requires a string in ISO 8601 format, or a time since 1970`);
 }
@@ -82,7 +83,10 @@ function textToTimestamp(text: string): number | undefined {
   return findIsoTimeMs(text) ?? (text.length >= 20 && text.length <= 30 ? textToTime(text) : undefined);
 }
 
-/** Converts a number since 1970 to milliseconds. A small integer means seconds, as CEL specifies. */
+/**
+ * Converts a number since 1970 to milliseconds. `findEpochMs` infers its unit from its magnitude. An integer that is
+ * too small for that means seconds, as CEL specifies.
+ */
 function countToTimestamp(value: unknown): number | undefined {
   if (typeof value === 'bigint') return findEpochMs(Number(value)) ?? Number(value) * 1000;
   return typeof value === 'number' ? findEpochMs(value) : undefined;
@@ -201,6 +205,7 @@ function toRadians(degrees: unknown): number {
 
 function toNumber(value: unknown): number {
   if (typeof value === 'number') return value;
+  // Messages carry integers above 2^53 as strings.
   if (typeof value === 'string' && isLongInteger(value)) return Number(value);
   throw new Error(`the function needs a number, and got ${value === null ? 'null' : typeof value}`);
 }

@@ -1,10 +1,13 @@
 /**
- * Finds the values that made a CEL condition true, so that an alarm can state why it was raised. For
- * `value.temperature > 80`, the result may be the path `value.temperature` with the value 85 and the bound `> 80`.
+ * Finds the values that made a CEL condition true, so that an alarm can state why it was raised. For `value.temperature
+ * > 80`, the result may be the path `value.temperature` with the value 85 and the bound `> 80`.
  *
  * This reads fields and does arithmetic, but runs no loops and no application functions. It therefore cannot fail, has
- * no side effects, and its cost depends only on the length of the condition. In the AST of cel-js, `id` is a variable,
- * `value` a literal, `call` a function call and `rcall` a method call.
+ * no side effects, and its cost depends only on the length of the condition.
+ *
+ * In the AST of cel-js, `id` is a variable, `value` a literal, `!_` and `-_` are the unary operators, and `.?` and
+ * `[?]` are optional field access. The `args` of a function `call` are `[name, arguments]`, and those of a method call
+ * (`rcall`) are `[name, receiver, arguments]`.
  */
 import { type ASTNode, serialize } from '@marcbachmann/cel-js';
 import { isShortList } from '../base/value-paths.js';
@@ -77,6 +80,7 @@ function explain(node: ASTNode, expected: boolean, scope: Scope): Found {
   if (op === '!_') return explain(args, !expected, scope);
   if (op === '&&' || op === '||') {
     const sides = args.map((side) => explain(side, expected, scope)).filter((side) => side !== undefined);
+    // A true `&&` or a false `||` needs both sides to have the expected result. Otherwise one side is enough.
     return sides.length >= ((op === '&&') === expected ? 2 : 1) ? sides.flat() : undefined;
   }
   if (evaluate(node, scope.message) === !expected) return undefined;
@@ -99,6 +103,7 @@ function findBounded(side: ASTNode, operator: Operator, other: ASTNode, scope: S
   return { path: findFieldPath(side) ?? [serialize(side)], value, bound: { operator, limit } };
 }
 
+/** Lists the fields under `roots` that a subexpression reads, if their values are small enough to show. */
 function listFields(node: unknown, scope: Scope): readonly ConditionValue[] {
   if (Array.isArray(node)) return node.flatMap((part) => listFields(part, scope));
   if (!isNode(node)) return [];
@@ -109,6 +114,7 @@ function listFields(node: unknown, scope: Scope): readonly ConditionValue[] {
   return isShown ? [{ path, value }] : [];
 }
 
+/** Reads a field from the message. `facts` has the attributes of the device, such as its labels and settings. */
 function readPath([root = '', ...names]: readonly string[], { value, variables, facts }: RuleMessage): unknown {
   const whole = root === 'value' ? value : (variables?.[root] ?? facts?.[root]);
   return (names.length === 0 ? whole : valueAt(whole, names.join('.'))) ?? undefined;
@@ -120,6 +126,7 @@ function evaluate(node: ASTNode | undefined, message: RuleMessage): unknown {
   const { op, args } = node;
   const path = findFieldPath(node);
   if (path === undefined) return calculate(node, message);
+  // The only method with a path is `x.orValue(fallback)`.
   if (op === 'rcall') return readPath(path, message) ?? evaluate(args[2][0], message);
   if (op !== 'call' || args[0] !== 'double') return readPath(path, message);
   const given = evaluate(args[1][0], message);

@@ -69,7 +69,9 @@ export function wrapHandler<First, Second>(
   if (typeof handle === 'function') Reflect.set(node, 'handle', wrap(handle as Handler<First, Second>));
 }
 
-/** Returns the loop node into which cel-js has expanded a macro such as `map`. */
+/**
+ * Returns the loop node into which cel-js has expanded a macro such as `map`. `rcall` is the AST node of a method call.
+ */
 export function findLoop(node: ASTNode): ASTNode | undefined {
   const alternate = readField(readField(node, 'meta'), 'alternate');
   return node.op === 'rcall' && isNode(alternate) ? alternate : undefined;
@@ -102,6 +104,7 @@ export function countOperations(root: ASTNode, counter: StepCounter, functions: 
       });
     } else if (operatorCost !== undefined) {
       wrapHandler(node, (handle) => (left, right, third, fourth) => {
+        // Arithmetic on a number has a constant cost, so it skips the estimate.
         if (typeof left !== 'number' || typeof right === 'object') {
           counter.pay(operatorCost(left, right, counter.capacity));
         }
@@ -144,6 +147,7 @@ export function prepareEvaluator(evaluator: Evaluator, counter: StepCounter): bo
   evaluator.tryEval = (node, context) => {
     const value = tryEval(node, context);
     if (!(value instanceof Error)) return value;
+    // `halt` is the sentinel error that interrupts an evaluation. CEL must not catch it like an ordinary error.
     if (value === halt) throw halt;
     if (!paidErrors.has(value)) counter.pay(failureSteps + errorText(value).length / 16);
     paidErrors.add(value);

@@ -48,8 +48,8 @@ function createBase(arithmetic: EnvironmentOptions['arithmetic'], ownNames: read
     enableOptionalTypes: true,
     limits: { maxAstNodes: 2000, maxDepth: 64 },
   });
-  // Rules have no `==` between a double and an integer. Their functions therefore return `dyn`, which can be compared
-  // with both.
+  // Rules have no `==` between a double and an integer. Their numeric functions therefore return `dyn`, CEL's type for
+  // any value, which can be compared with both.
   const typed = typedFunctions(arithmetic === 'rules' ? 'dyn' : 'double');
   for (const [signature, run] of typed.filter(isFree)) environment.registerFunction(signature, run);
   environment.registerFunction(...matchesFunction);

@@ -41,9 +41,9 @@ export interface ExpressionScope {
   readonly clock: WallClock;
   /** Receives warnings about expressions that work but should be changed. */
   readonly warn?: ((warning: string) => void) | undefined;
-  /** Limits the work of the expressions of a tenant. */
+  /** Limits the work of the expressions if they belong to a tenant, a customer who shares the cluster. */
   readonly budget?: Budget | undefined;
-  /** Limits the work of the expressions of a rule that belongs to the cluster operator. */
+  /** Limits the work of the expressions if they belong to no tenant, but to the people who operate the cluster. */
   readonly meter?: WorkMeter | undefined;
   /** Defers compilation. If undefined, each expression is compiled and checked immediately. */
   readonly later?: CompileLater | undefined;
@@ -152,6 +152,8 @@ export class ExpressionCompiler {
   /** Compiles an expression. If it is invalid, reports the position and the reason, and returns `undefined`. */
   compile(given: SourceText): RuleValue | undefined {
     return this.#compileOrDefer(given, () => {
+      // `repairSpaces` replaces non-breaking spaces, which come with pasted text. `place` of a `SourceText` maps an
+      // offset to its line and column in the file.
       const placed = { ...given, text: repairSpaces(given.text) };
       const compiler = this.#compilerFor(placed);
       return compiler.#check(placed) === undefined ? undefined : compiler.#toEvaluator(placed);
@@ -270,6 +272,7 @@ export class ExpressionCompiler {
   /** Type-checks an expression and returns its type. Reports an error and returns `undefined` if it is invalid. */
   #check(placed: SourceText): string | undefined {
     const { valid, error, type = 'dyn' } = this.#environment.check(placed.text);
+    // Even a valid expression is rejected if it has an unquoted date, which CEL would read as a subtraction.
     const mistake =
       findDate(placed.text) ??
       (valid ? this.#findUnmetered(placed.text) : explainMistake(placed.text, error, this.#names));
@@ -278,6 +281,7 @@ export class ExpressionCompiler {
     return undefined;
   }
 
+  /** For a tenant, finds a construct whose work cannot be limited, such as a function of unknown cost. */
   #findUnmetered(text: string): ReturnType<typeof findUnmetered> {
     return this.budget && findUnmetered(this.#environment.parse(text).ast);
   }
@@ -328,6 +332,8 @@ export class ExpressionCompiler {
       budget.weigh(result);
       return result;
     };
+    // After an error, `runInLibrary` searches all values of the message for some that cel-js cannot read. The callback
+    // charges for that search.
     const evaluate = runInLibrary(text, runPaid, this.#clock, ({ value, variables, facts }) => {
       budget.spend(errorSteps + text.length);
       budget.weigh(facts === undefined ? [value, variables] : [value, variables, facts]);
@@ -337,6 +343,7 @@ export class ExpressionCompiler {
       try {
         return evaluate(message);
       } catch (error) {
+        // If the budget has aborted the evaluation, report that. Any other error is only a consequence of it.
         const { refusal } = budget;
         throw refusal ? new ClusterError(refusal.code, `${text.slice(0, 80)}: ${withoutCode(refusal.message)}`) : error;
       }

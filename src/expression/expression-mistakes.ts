@@ -56,6 +56,10 @@ export function findDate(text: string): Mistake | undefined {
   return { offset: match.index, expected, found: date };
 }
 
+/**
+ * Detects mistakes with the attributes of a device: `device.labels` instead of `labels`, and a label, which is a
+ * string, used as a number.
+ */
 function findAttributeMistake(text: string, offset: number, summary: string): Mistake | undefined {
   const ofDevice = /\bdevice\.(labels|settings|wanted|latest)\b/.exec(blankStringLiterals(text));
   if (ofDevice !== null && /^(?:Cannot index|Unknown variable: device)/.test(summary)) {
@@ -81,6 +85,10 @@ function nameMistake(text: string, offset: number, summary: string, names: reado
   };
 }
 
+/**
+ * True for the scope of a rule (only rules and bridges have `nowMs`) that keeps no state per key. Variables such as
+ * `previous` only exist with a key.
+ */
 function isRuleWithoutKey(names: readonly string[]): boolean {
   return names.includes('nowMs') && !names.includes('key');
 }

@@ -35,6 +35,11 @@ export function collectNames(node: unknown, names: Set<string>): void {
 
 type Compile = (node: ASTNode) => FastValue;
 
+/**
+ * Compiles one AST node of cel-js. `value` is a literal, `!_` and `-_` are the unary operators, and the `args` of a
+ * `call` are `[name, arguments]`. Field names such as `toString` are left to cel-js, because a plain lookup would find
+ * the inherited member.
+ */
 function compileNode({ op, args }: ASTNode, compile: Compile): FastValue | undefined {
   if (op === 'value') return literal(args);
   if (op === '.') return args[1] in Object.prototype ? undefined : field(compile(args[0]), args[1]);
@@ -110,6 +115,7 @@ function equal(expectsEqual: boolean, left: FastValue, right: FastValue): FastVa
   return (message) => {
     const first = left(message);
     const second = right(message);
+    // Only compare with `null`, or two short values of one type. In other cases, `===` may differ from CEL's equality.
     const isKnown =
       second === null
         ? first === null || isScalar(first) || isRecord(first)

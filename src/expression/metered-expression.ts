@@ -30,6 +30,8 @@ export interface Unmetered {
 /** Finds a function whose cost is not known, or a pattern that takes too long to compile. */
 export function findUnmetered(root: ASTNode): Unmetered | undefined {
   for (const node of listNodes(root)) {
+    // `call` is a function call, with the `args` `[name, arguments]`. `rcall` is a method call, with `[name, receiver,
+    // arguments]`.
     if (node.op !== 'call' && node.op !== 'rcall') continue;
     const [name] = node.args;
     const offset = node.start;
@@ -80,6 +82,7 @@ export function meterExpression(root: ASTNode, budget: Budget): void {
     meterEvaluator(evaluator, budget);
     for (const node of nodes) meterCall(node, budget);
     Reflect.deleteProperty(root, 'evaluate');
+    // The root's value is the result, for which the caller charges.
     weighed.delete(root);
     return evaluator.run(root, context);
   });

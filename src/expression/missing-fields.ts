@@ -5,6 +5,10 @@
  *
  * The fields that a condition reads are taken from its AST. If a message has all of them, the normal compiled condition
  * runs. Otherwise the condition is split at its logical operators, and each operand is evaluated separately.
+ *
+ * In the AST of cel-js, `id` is a variable, `value` a literal, `!_` a negation, and `.?` and `[?]` are optional field
+ * access. The `args` of a function `call` are `[name, arguments]`, and those of a method call (`rcall`) are `[name,
+ * receiver, arguments]`.
  */
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { ClusterError, readField } from '../base/errors.js';
@@ -65,6 +69,7 @@ export function toPartialCondition(condition: ParsedCondition): PartialCondition
   return (message) => {
     if (!isAnyPathMissing(paths, message)) return condition.whole(message);
     const holds = (parts ??= compilePart(condition.ast, condition))(message);
+    // If all guarded fields are missing, `false` only comes from the presence tests, so the condition is unknown.
     return holds === false && guarded.length > 0 && guarded.every((path) => isPathMissing(path, message))
       ? undefined
       : holds;
@@ -172,6 +177,10 @@ function mayCause({ names }: Path, why: string): boolean {
   return /\bnull\b/.test(why) || names.some((name) => why.endsWith(`No such key: ${name}`));
 }
 
+/**
+ * True if the path leads to a property of a device report, or into `latest`, the device's latest values, which are
+ * among its attributes (`facts`).
+ */
 function isOfReport({ names: [root = '', field] }: Path, message: RuleMessage): boolean {
   if (root === 'latest') return message.facts?.[root] !== undefined;
   const report = root === 'value' ? message.value : message.variables?.[root];
@@ -338,6 +347,7 @@ function below(parent: Path | undefined, name: string | undefined): Path | undef
   return { names: [...parent.names, name] };
 }
 
+/** Removes each path that is a proper prefix of another, such as `a.b` next to `a.b.c`. */
 function dropParents(paths: readonly Path[]): readonly Path[] {
   return paths.filter((path) => !paths.some((other) => isBelow(other, path) && !isBelow(path, other)));
 }
@@ -367,6 +377,8 @@ function isMissing(value: unknown, takesNull: boolean): boolean {
 function isPathMissing({ names, valuePath, takesNull }: Path, { value, variables, facts }: RuleMessage): boolean {
   const root = names[0] ?? '';
   let inner = root === 'value' ? value : (facts?.[root] ?? variables?.[root]);
+  // A variable such as `previous` is `null` if there is no such report, so its fields are missing. A `value` that is
+  // `null` has the wrong type instead.
   if (inner === null) return root !== 'value';
   for (let at = 1; at < names.length; at += 1) {
     if (!hasFields(inner)) return false;

@@ -72,6 +72,8 @@ export function parseWith(
   instrument?: Instrument,
 ): ParseResult {
   const run = environment.parse(text);
+  // Renames the calls in place. A method call (`rcall`) has the `args` `[name, receiver, arguments]`, and a function
+  // `call` has `[name, arguments]`.
   const visit = (node: unknown): void => {
     if (Array.isArray(node)) return node.forEach(visit);
     if (!isNode(node)) return;

@@ -78,6 +78,7 @@ function translate(source: string): { readonly source: string } | Refusal {
   let result = '';
   let isInClass = false;
   for (const { 0: token, index } of source.matchAll(tokens)) {
+    // Inside a class, RE2 reads `[:` as the start of a POSIX class such as `[:alpha:]`, and JavaScript does not.
     const isNamedClass = isInClass && token === '[:';
     // A class such as \s cannot end a range, so JavaScript takes the dash as a character.
     const isOddRange = isInClass && /^\\[sS]$/.test(token) && /^-\\.[^]|^[^]\\.-[^\]]/.test(source.slice(index - 1));

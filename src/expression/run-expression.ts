@@ -45,9 +45,9 @@ export function runInLibrary(
 }
 
 /**
- * Like `runInLibrary`, for a rule that belongs to no tenant. `run` MUST charge its steps to `meter`. If they run out,
- * the meter is given a way to finish the evaluation in slices. The caller may then repeat its work, and gets the
- * finished result from `meter.known`.
+ * Like `runInLibrary`, for a rule that belongs to no tenant. `run` MUST charge its steps to `meter`. If the steps run
+ * out, this throws, and leaves a function with the meter that finishes the evaluation in slices. The rule's scheduler
+ * runs that function and handles the message again. This time, the result comes from the cache `meter.known`.
  */
 export function runCounted(expression: SlicedExpression, run: Run, clock: WallClock, meter: WorkMeter): RuleValue {
   const { text } = expression;
@@ -122,6 +122,8 @@ function* runInSlices(
     return yield* evaluate(message);
   } catch (error) {
     yield;
+    // Search for unreadable values and retry, as `runInLibrary` does. The search is skipped if a limit has already
+    // ended the evaluation (`refusal`), or if the search itself would exceed a hard limit. A soft limit only warns.
     const isLong = evaluation.refusal === undefined && countSearch(message, evaluation.capacity) > evaluation.capacity;
     if (isLong && !meter.isHard) meter.warn?.();
     const maySearch = evaluation.refusal === undefined && !(isLong && meter.isHard);
@@ -142,6 +144,7 @@ function payForResult(result: unknown, counter: StepCounter): unknown {
   return result;
 }
 
+/** Returns the steps of the search for unreadable values. `facts` has the attributes of the message's device. */
 function countSearch({ value, variables, facts }: RuleMessage, stepsMax: number): number {
   return failureSteps + countParts(facts === undefined ? [value, variables] : [value, variables, facts], stepsMax);
 }
@@ -168,6 +171,8 @@ function toContext(message: RuleMessage, clock: WallClock): Record<string, unkno
 
 function toFailure(text: string, cause: unknown, value?: unknown): ClusterError {
   const why = firstLine(cause);
+  // A hint may suggest `json(value)` for bytes. The value is only passed for that if the expression uses it outside
+  // such a call.
   return new ClusterError(
     'handler-failed',
     `${text}: ${why}${runtimeHint(why, /\bvalue\b(?!\))/.test(text) ? value : undefined)}`,

@@ -195,8 +195,8 @@ export class SlicedEvaluation implements StepCounter {
     // These nodes give the same value when evaluated again, so their outcomes are not saved.
     if (op === 'id' || op === 'value' || op === 'accuValue') return evaluateNode(evaluator, node, context);
     if (this.#savedNodes.size > 0) return this.#resumeNode(evaluator, node, context);
-    // A slice is counted from its first new node, because the way down to that node may take more steps than a slice
-    // has.
+    // A slice is counted from its first new node. Replaying the path down to that node may take more steps than a slice
+    // has, and the evaluation would then never advance.
     this.#sliceEnd ??= this.#usedSteps + this.capacity / slicesInStepsMax;
     if (this.#usedSteps > this.#sliceEnd) throw halt;
     return this.#evaluate(evaluator, node, context, this.#bytes);
@@ -212,6 +212,7 @@ export class SlicedEvaluation implements StepCounter {
   }
 
   #evaluate(evaluator: Evaluator, node: ASTNode, context: unknown, startBytes: number): unknown {
+    // When this node finishes, its operands are popped from the stack, and its own outcome replaces them.
     const count = this.#endedCount;
     let outcome: unknown;
     try {
@@ -238,6 +239,10 @@ export class SlicedEvaluation implements StepCounter {
     return outcome;
   }
 
+  /**
+   * Adds the estimated size of the value that a node has created to `#bytes`. `accuPush` appends one item to the result
+   * of a loop, and an `rcall` with a handler is a method call that is not a macro.
+   */
   #weigh(node: ASTNode, value: unknown): void {
     const op: string = node.op;
     if (op === 'accuPush') this.#bytes += 24;
@@ -249,6 +254,9 @@ export class SlicedEvaluation implements StepCounter {
     if (this.#bytes > this.#bytesMax) this.#refuse(`more than ${this.#bytesMax} bytes of memory`, 'the heap limit');
   }
 
+  /**
+   * Wraps the handler of a loop in a version that keeps its progress in `#loops`, so that it can resume after a pause.
+   */
   #toLoop(evaluator: Evaluator, handle: Handler<unknown, Loop>): Handler<unknown, Loop> {
     return (given, loop, third, outer) => {
       let state = this.#loops.get(loop);
@@ -267,6 +275,7 @@ export class SlicedEvaluation implements StepCounter {
         throw error;
       }
       this.#loops.delete(loop);
+      // In macros such as `all` and `exists`, the error of an item only counts if no other item has decided the result.
       if (state.firstError !== undefined && loop.condition?.(state.sum) === true) throw state.firstError;
       return loop.result(state.sum);
     };
@@ -305,6 +314,7 @@ export class SlicedEvaluation implements StepCounter {
       if (next.done !== true) throw halt;
       reading = undefined;
       this.#lastCost = length;
+      // The sliced reader returns nothing for invalid JSON. The original handler then produces the error.
       return next.value ?? handle(values, second, third, fourth);
     };
   }

@@ -92,8 +92,8 @@ export class WorkMeter implements StepCounter {
   }
 
   /**
-   * Begins work that the caller can repeat after finishing `unfinished`. It passes that result in `known` for the next
-   * attempt.
+   * Begins work that can be interrupted and repeated. If an evaluation runs out of steps, the caller finishes
+   * `unfinished` in slices, and passes its result as the second argument of the next attempt.
    */
   openRepeatable(steps: number, known: KnownResults | undefined): void {
     this.#reset('repeatable', Math.min(steps, this.stepsMax));

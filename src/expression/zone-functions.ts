@@ -1,6 +1,6 @@
 /**
  * CEL methods that read the parts of a time in a time zone. They replace those of cel-js, which convert through the
- * machine's local time and so are affected by its gaps and short days.
+ * machine's local time and so give wrong results around its daylight saving changes.
  */
 import { BoundedMap } from '../base/collections/bounded-map.js';
 import { timeToDate } from '../base/date-text.js';

@@ -94,6 +94,7 @@ export class RequestGuard {
   /** Returns a 403 response if the account belongs to a tenant that is not active. */
   checkTenant(account: string | undefined): PlainResponse | undefined {
     const tenant = account === undefined ? undefined : this.#parts.access.findTenantOf(account);
+    // A tenant has a `phase` only while it is not active.
     return tenant?.phase === undefined
       ? undefined
       : refusal(403, `tenant ${tenant.name} is suspended: ask the operator`);
@@ -126,7 +127,7 @@ export class RequestGuard {
     return caller;
   }
 
-  /** Calls `check` whenever the login of an open connection may have ended. It MUST NOT reject. */
+  /** Calls `check` whenever the login of an open connection may have ended. `check` MUST NOT reject. */
   follow(request: ConsoleRequest, caller: Caller, check: () => Promise<unknown>): Unlisten {
     const { clock, cookies, recheckMs } = this.#parts;
     const source = this.#loginSources.get(caller)?.source;
@@ -151,8 +152,9 @@ export class RequestGuard {
   }
 
   /**
-   * Returns true if a correct password was given, and false if none was. Throws `unauthorized` for a wrong one. A
-   * cookie session must give its password, so that a stolen cookie cannot create anything that outlives it.
+   * Verifies the caller's password before it creates something long-lived, such as an API token. Returns true for a
+   * correct password, and false if none was given. Throws `unauthorized` for a wrong one, and also if a cookie session
+   * gives none, so that a stolen cookie cannot create anything that outlives it.
    */
   async confirmPassword(caller: Caller, password: string | undefined, from: string): Promise<boolean> {
     if (password === undefined && this.#loginSources.get(caller)?.source !== 'cookie') return false;
@@ -160,9 +162,14 @@ export class RequestGuard {
     throw new ClusterError('unauthorized', `the password of ${caller.name} is missing or wrong`);
   }
 
-  /** Rejects with `overloaded` after too many wrong passwords. */
+  /**
+   * Returns the user, or `undefined` if the password is wrong or the account may not use the console. Rejects with
+   * `overloaded` after too many wrong passwords.
+   */
   async checkPassword(name: string, password: string, from: string): Promise<KnownUser | undefined> {
     const { access, guesses, logins } = this.#parts;
+    // `guesses` rate-limits failed attempts by protocol (`way`), address and account. While attempts are blocked, it
+    // calls `held` instead of the check.
     const found = await guesses.guard(
       { way: 'console', remote: from, account: name },
       () => this.#withTimeout(logins.check(name, password)),
@@ -191,6 +198,7 @@ export class RequestGuard {
     const given = readCredentials(request);
     if (given === undefined) return { ...(await cookies.find(request)), source: 'cookie' };
     const known = await this.checkPassword(given.name, given.password, from);
+    // `key` is the stored password hash. A user without one was verified by the application's login function.
     return known?.key === undefined
       ? { user: known?.user, source: 'hook' }
       : { user: known.user, hasEnded: known.hasEnded };
@@ -226,6 +234,7 @@ export class RequestGuard {
   #withTimeout<T>(work: Promise<T>): Promise<T> {
     // The client is not authenticated yet, so the cause only goes to the log.
     const guarded = work.catch((cause: unknown) => {
+      // An `EarlyLogin` means that the node is still starting and cannot check logins. Its message is safe to show.
       if (cause instanceof EarlyLogin) throw cause;
       if (cause instanceof ClusterError && cause.code === 'overloaded') {
         throw new ClusterError('overloaded', 'too many logins wait for their check: try again', { cause });

@@ -103,9 +103,12 @@ export class SessionCookies {
     const loggedOut = sessions.signalOf(token);
     // The local record of a logout comes first, because the node that stores the session may have missed it.
     const found = loggedOut.cancelled ? undefined : await this.#findSession(cookie);
+    // A password session (`proof` ties it to the password) is checked against its account, which may still be loading.
     if (found?.user.account !== undefined && found.proof !== undefined) await logins.waitForUser(found.user.name);
     if (found === undefined || loggedOut.cancelled) return undefined;
     this.#verified.set(token, { home, user: found.user.name });
+    // Rebuilds the user from the session, or returns `undefined` if the login is no longer valid. Only OIDC sessions
+    // have `groups`.
     const resume = (): CookieLogin['user'] | undefined =>
       found.groups === undefined ? logins.resume(found, token) : oidc?.resume(found, token);
     const user = resume();
@@ -139,6 +142,8 @@ export class SessionCookies {
     const { clock } = this.#parts;
     const finding = this.#findSession(cookie);
     let [first] = await Promise.allSettled([within(clock, lookupWaitMs, finding)]);
+    // If the lookup is slow or fails, broadcast without verification. Above the rate limit, wait for the lookup
+    // instead.
     if (first.status === 'rejected' && !this.#unverifiedLogouts.take(clock.now())) {
       [first] = await Promise.allSettled([finding]);
       if (first.status === 'rejected') {
@@ -146,8 +151,10 @@ export class SessionCookies {
         return { user: undefined, failure: new ClusterError('unavailable', message, { cause: first.reason }) };
       }
     }
+    // The session does not exist, so there is nothing to end.
     if (first.status === 'fulfilled' && first.value === undefined) return { user: undefined };
     const failure = await this.#endEverywhere(cookie);
+    // The storing node has responded neither to the lookup nor to the logout, so do not wait for the user's name.
     if (failure !== undefined && first.status === 'rejected') return { user: undefined, failure };
     const [found] = await Promise.allSettled([finding]);
     return { user: found.status === 'fulfilled' ? found.value?.user.name : undefined, failure };

@@ -9,8 +9,11 @@ const dayMs = 86_400_000;
 
 /**
  * The operations with which users manage their API tokens. An API token is a secret for a script, with at most the
- * permissions of its creator. Each operation defines an HTTP route, the commands that use it, and its handler
- * (`answer`).
+ * permissions of its creator. Each operation defines an HTTP route, the CLI commands that use it, its required
+ * permission (`right`) and its handler (`answer`).
+ *
+ * `every-login` admits any authenticated user. `by-view` admits the users of tenants too: the handlers touch only what
+ * belongs to the caller, so they need no further isolation.
  */
 export const tokenOperations = [
   defineOperation({
@@ -65,7 +68,8 @@ export const tokenOperations = [
  * error, because the creator may get them later.
  */
 function listMissingPermissions({ principal, tenant }: Caller, permissions: StoredToken['rights']): string[] {
-  // Only literal names can be checked: a pattern may be granted in part, and a tenant's names are translated first.
+  // Only literal names can be checked. A wildcard pattern may be granted in part, and the names that a tenant uses
+  // differ from the cluster-wide names in its permissions.
   const isLiteral = (name: string): boolean => tenant === undefined && /^[\w.-]+$/.test(name);
   return tokenActions.flatMap((action) =>
     (permissions?.[action] ?? [])

@@ -4,8 +4,9 @@ import type { NodeResponses } from '../../host/operations/call-nodes.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
 
 /**
- * Describes the events defined on all nodes as an AsyncAPI 3.0 document. Actions are from the cluster's point of view:
- * `send` is a topic to which the caller may subscribe.
+ * Describes the events defined on all nodes as an AsyncAPI 3.0 document, limited to the topics that the caller may use.
+ * `answers` are the schemas that the nodes have sent, and `missing` are the nodes that did not respond. Actions are
+ * from the cluster's point of view: `send` is a topic to which the caller may subscribe.
  */
 export function describeEvents(
   { answers, missing }: NodeResponses<NodeSchemas>,
@@ -19,6 +20,8 @@ export function describeEvents(
   for (const { topic, description, payload } of [...events.values()].toSorted((left, right) =>
     left.topic < right.topic ? -1 : 1,
   )) {
+    // The braces of a parameter such as `{id}` are not valid in a topic, so the permission is checked with `%id%` in
+    // its place.
     const allowed = actions.filter(
       ({ right }) => caller.allows('view', 'cluster') || caller.allows(right, topic.replaceAll(/[{}]/g, '%')),
     );
@@ -48,6 +51,7 @@ export function describeEvents(
   };
 }
 
+/** The AsyncAPI actions, each with the permission (`right`) that a client needs for it. */
 const actions = [
   { action: 'send', right: 'subscribe' },
   { action: 'receive', right: 'publish' },

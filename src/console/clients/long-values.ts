@@ -35,8 +35,8 @@ export const noCapacity: unique symbol = Symbol('no capacity');
 
 /**
  * Encodes the `value` of a long client message in time slices and caches the bytes, so that forwarding it to other
- * nodes and browsers does not block the event loop. Values from an edge are treated in the same way. `message` MUST be
- * plain data that was parsed from `text`.
+ * nodes and browsers does not block the event loop. It is also used for values from an edge (a remote site that sends
+ * to this cluster). `message` MUST be plain data that was parsed from `text`.
  */
 export function* prepareLongValue(message: unknown, text: string): Sliced<void> {
   const value = readField(message, 'value');
@@ -44,6 +44,7 @@ export function* prepareLongValue(message: unknown, text: string): Sliced<void> 
   setDecodedSize(value, text.length);
   yield;
   const packed = yield* packPlainInSlices(value);
+  // `false`: nobody modifies these bytes later, so the cache need not copy them.
   if (packed !== undefined) yield* rememberBytes(value, packed.bytes, false);
 }
 
@@ -76,7 +77,9 @@ interface Serialization {
  * share the JSON of other events.
  */
 export class LongValues {
+  /** The JSON of values that were serialized synchronously. */
   readonly written: ValueJsonCache = new ValueJsonCache();
+  /** The complete message of the latest short event. */
   readonly short: ShortEventCache = new ShortEventCache();
   readonly #queue: SliceQueue;
   readonly #serializations: Serialization[] = [];
@@ -119,12 +122,14 @@ export class LongValues {
     return serialization.event.topic === topic && !serialization.readers.has(reader) ? serialization : undefined;
   }
 
+  /** Starts a serialization. Returns `undefined` if the value turns out to be quick to serialize synchronously. */
   #begin(event: BusEvent): Serialization | typeof noCapacity | undefined {
     const { value } = event;
     const isObject = typeof value === 'object' && value !== null;
     if (isObject && this.#serializations.length >= valuesMax && this.#refused.has(value)) return noCapacity;
     if (findShortJson(value) !== undefined) return undefined;
     const capacity = extraBytesMax - this.#extraBytes;
+    // `toLiveBytes` estimates the heap size, including byte arrays, and stops counting soon after `capacity`.
     const bytes = this.#serializations.length < valuesMax ? 0 : toLiveBytes(value, capacity, true);
     if (bytes > capacity) {
       if (isObject) this.#refused.add(value);

@@ -29,9 +29,12 @@ export function findOperationCall(
   caller: Caller,
   { service, method, input, options }: ServiceCall,
 ): AllowedCall | undefined {
+  // An operation's `wire` is the RPC method of the built-in service that implements it.
   const operation = operations.find(({ wire }) => wire?.service.name === service && wire.name === method);
   const wire = operation?.wire;
   if (operation?.relay === undefined || wire?.service.browserMethods?.includes(method) !== true) return undefined;
+  // `deviceScope` is the set of devices to which the caller is restricted. The output is filtered by the scope at the
+  // start of the call, so the call must end if the scope changes.
   const scope = String(caller.deviceScope);
   const check = (now: Caller): void => {
     operation.admit({}, now);
@@ -50,8 +53,10 @@ export function findOperationCall(
       clock,
       caller,
       options: () => given,
+      // Charges the items that the operation buffers to the user's memory quota.
       holdItems: () => given.holdItems?.(),
       body: () => input,
+      // Direct access to a feature's API requires the cluster key, which a WebSocket client does not have.
       api: () => {
         throw needsKey(`${service}/${method}`);
       },

@@ -38,6 +38,7 @@ export function describeServices(
     for (const [method, description] of Object.entries(methods).filter(([, { kind }]) => kind !== 'channel')) {
       const operationId = takeName(taken, `call ${name} ${method}`);
       const sent = known.get(`${name} ${version} ${method}`);
+      // A `raw` method takes and returns bytes, which HTTP clients send as base64.
       const found = description.raw ? { input: bytes, output: bytes } : sent;
       const input = addSchema(schemas, `${operationId}Input`, found?.input ?? unknownSchema);
       const output = addSchema(schemas, `${operationId}Output`, found?.output ?? unknownSchema);

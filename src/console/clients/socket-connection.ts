@@ -155,6 +155,7 @@ export class SocketConnection {
 
   onMessage(bytes: Uint8Array): void {
     if (this.#phase === 'ended') return;
+    // Any message shows that the client is alive, as a pong does.
     this.onPong();
     const { firstMessages } = this.#parts;
     const isFirst = !this.#hasReceivedMessage;
@@ -216,6 +217,7 @@ export class SocketConnection {
     }
   }
 
+  /** Counts the patterns of a subscription against the `expansions` budget. Returns false if it must be deferred. */
   #fitsTurn(frame: SocketFrame): boolean {
     const count = countExpansions(frame);
     return count === 0 || this.#parts.expansions.take(count);
@@ -238,6 +240,7 @@ export class SocketConnection {
 
   #countQueued(change: 1 | -1): void {
     this.#queuedCount += change;
+    // The number of connections stays the same. Only their heap bytes change.
     this.#holding?.add('connections', 0, change * queuedCost);
   }
 
@@ -282,8 +285,10 @@ export class SocketConnection {
     const error = errorToBody(cause);
     this.#send({ type: 'closed', error });
     this.#release();
+    // WebSocket close codes: 1001 is "going away", 1008 is "policy violation".
     this.#outbox.finish(() => this.#socket.close(error.code === 'stopped' ? 1001 : 1008, error.code));
     const { clock } = this.#parts;
+    // Terminate the socket if the client does not complete the closing handshake.
     this.#cancelTick = clock.setTimer(after(clock.now(), 1000), () => this.#socket.terminate());
   }
 
@@ -363,7 +368,10 @@ export class SocketConnection {
     this.countUnread();
   }
 
-  /** Skips the size check of `#send`, because the session has just found that the connection is not full. */
+  /**
+   * Sends an event, where `afterId` is the JSON of the message after its `id` field. Skips the size check of `#send`,
+   * because the session has just found that the connection is not full.
+   */
   #sendEvent(id: number, afterId: string): void {
     if (!this.#isOutputClosed && this.#outbox.sendEvent(id, afterId)) this.countUnread();
   }
@@ -375,6 +383,10 @@ export class SocketConnection {
     this.#socket.terminate();
   }
 
+  /**
+   * Checks whether another long event may be queued. Its limit is higher than that for other events, unless the node's
+   * clients together have much unsent data.
+   */
   #hasCapacity(): boolean {
     const bytesMax = this.#parts.unread.isCrowded ? crowdedFullBytes : waitingBytesMax;
     return this.#phase !== 'ended' && !this.#isOutputClosed && this.#countWaitingBytes() <= bytesMax;

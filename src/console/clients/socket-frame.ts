@@ -35,6 +35,7 @@ export class SocketFrame {
   readonly id: number;
   readonly #fields: unknown;
   readonly #text: string;
+  /** Why `value` or `input` cannot be sent to another node, if so. `data` throws these errors. */
   readonly #errors: DataErrors;
 
   /**
@@ -42,8 +43,11 @@ export class SocketFrame {
    * response would need the id.
    */
   static *read(text: string): Sliced<SocketFrame> {
+    // Dense JSON has so many objects and arrays that parsing it would need too much memory.
     if (isJsonTooDense(text)) throw new ClusterError('too-large', `a message is refused: ${tooDenseText}`);
     let fields: unknown;
+    // The text is parsed in chunks, and each chunk is checked for values that cannot be sent to another node. Only if
+    // one fails the check are `value` and `input` searched for the exact error.
     const chunks = { areData: true };
     const onChunk: ChunkVisitor = (chunk, depth) => void (chunks.areData &&= isData(chunk, depth));
     try {
@@ -107,6 +111,7 @@ export class SocketFrame {
 
   string(name: string): string {
     const value = this.value(name);
+    // Unlike `optionError`, `secretOptionError` does not show the value, which may be a password.
     if (typeof value !== 'string') throw secretOptionError(name, 'give a string', value);
     return value;
   }

@@ -59,6 +59,8 @@ export class SocketListener {
     this.#parts = {
       ...parts,
       longMessages: new LongMessages(parts.clock),
+      // Budgets per turn of the event loop, shared by all clients: expanded subscription patterns, bytes of login
+      // messages, and characters of stream items.
       expansions: new TurnBudget(parts.clock, patternsMax),
       firstMessages: new TurnBudget(parts.clock, 100_000),
       streamItems: new TurnBudget(parts.clock, 65_536),
@@ -96,6 +98,10 @@ export class SocketListener {
     for (const connection of this.#open) connection.end(new ClusterError('stopped', 'the node stops'));
   }
 
+  /**
+   * Counts a new connection as unauthenticated, until its login or close calls `leave`. If the listener is full,
+   * another unauthenticated connection is dropped to make space. Returns `undefined` if there is no space.
+   */
   #enter({ socket }: IncomingMessage, remote: string): UnauthenticatedConnection | undefined {
     if (this.#open.size >= this.#parts.socketsMax && !this.#unauthenticated.makeSpace(remote)) return undefined;
     const before = socket.bytesRead;
@@ -111,6 +117,7 @@ export class SocketListener {
     // A framework does not strip the console's mount path from an upgrade request.
     if (!request.path.endsWith('/api/socket')) return refusal(404, 'WebSocket clients connect to /api/socket');
     const origin = readHeader(request, 'origin');
+    // For an allowed origin, remove the headers by which `checkSource` would reject the request as cross-site.
     const headers = origins.includes(origin ?? '')
       ? { ...request.headers, origin: undefined, 'sec-fetch-site': undefined }
       : request.headers;

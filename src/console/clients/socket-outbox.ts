@@ -26,6 +26,7 @@ interface QueueEntry {
    * `text` packs several short messages as UTF-8, each followed by a line feed, which their JSON never contains.
    */
   state: 'due' | 'ready' | 'lines';
+  /** Set if the entry stands for one event to several subscriptions. `text` is then empty. */
   readonly copies?: FanOut;
 }
 
@@ -75,7 +76,7 @@ export class SocketOutbox {
   #unwritten = 0;
   /**
    * Limit of `#unwritten`. It doubles whenever the client drains a full window. It must be able to grow, because a TLS
-   * socket is behind until the end of each turn.
+   * socket reports buffered data until the end of each turn of the event loop, however fast its client reads.
    */
   #window = windowMin;
   /** Number of writes whose `onWritten` is outstanding. */
@@ -180,6 +181,7 @@ export class SocketOutbox {
 
   /** Writes one entry when the time slice calls it. Returns true if it should be called again for the next entry. */
   readonly #takeTurn = (): boolean => {
+    // A new turn may write the entries that are queued now, plus one step for `#lines`.
     if (this.#stepsLeft === 0) this.#stepsLeft = this.#entries.size + 1;
     if (this.#canWrite()) this.#writeNext();
     this.#stepsLeft = this.#canWrite() ? this.#stepsLeft - 1 : 0;
@@ -191,6 +193,7 @@ export class SocketOutbox {
 
   #canWrite(): boolean {
     if (this.#waitingLength === 0) return false;
+    // Pause while the window is full, but only if a pending write will call `onWritten` and resume the queue.
     if (this.#unwritten >= this.#window && this.#pendingWrites > 0 && this.#socket.isBehind()) return false;
     const [first] = this.#entries;
     return first?.state !== 'due';

@@ -26,7 +26,10 @@ export interface SessionParts extends OperationCallParts {
   readonly dropped: Counter;
   /** The client's address, for the audit log. */
   readonly from: string;
-  /** Counts the resources of the connection against its user's quotas. */
+  /**
+   * Counts the resources of the connection against its user's quotas. `holding.usage` is the quota accounting of the
+   * whole node.
+   */
   readonly holding: Holding;
   /** Returns the user, as of the latest login check. */
   readonly caller: () => Caller;
@@ -48,8 +51,8 @@ export interface SessionParts extends OperationCallParts {
   /** Checks whether too much output is queued for the client. */
   readonly isFull: () => boolean;
   /**
-   * Checks whether another copy of a long event fits. `isFull` comes too early for that, because all subscriptions
-   * accept the event before its first copy is made.
+   * Checks whether the message of a long event still fits into the send queue. `isFull` is not enough: all
+   * subscriptions accept the event before the first of their messages is built and queued.
    */
   readonly hasCapacity: () => boolean;
 }
@@ -68,7 +71,8 @@ interface Operation {
 
 const operationsMax = 1000;
 /**
- * A subscription that expands to more alternatives per pattern than this, on average, may be deferred to a later turn.
+ * A subscription whose patterns expand to more alternatives than this, on average, may be deferred to a later turn of
+ * the event loop. A pattern with alternatives, such as `/{a,b}/x`, expands to one pattern for each combination.
  */
 const promptAlternativesMax = 8;
 const initialCredit = 64;
@@ -167,7 +171,9 @@ export class SocketSession {
     const { usage } = this.#parts.holding;
     const { principal } = this.#parts.caller();
     const needsSize = principal.tenant !== undefined || principal.quotas.messageBytesMax !== undefined;
+    // Count the message against the user's rate and size quotas.
     throwRefusal(usage.takeMessage(principal, needsSize ? frame.countBytes() : 0));
+    // Charge the message's memory to the user until the operation ends.
     if (type !== 'publish') operation.end.listen(usage.openRequest(principal, frame.findHeapBytes()));
     if (type === 'call' || type === 'keyed-call') return this.#allow(frame, operation).once();
     if (type === 'stream') return this.#stream(frame, operation);
@@ -179,6 +185,8 @@ export class SocketSession {
     caller().require(type, topic);
     const value = frame.data('value');
     const given = withoutSystemHeaders(frame.headers(), 'client');
+    // "Signing" adds system headers that the client cannot set itself: the user of a request, or the account whose
+    // quota is charged for a retained event.
     const headers =
       type === 'request' ? signRequest(topic, given, caller().name, principal.scope) : signEvent(given, principal);
     const options = withoutUndefined({ headers, key: frame.findString('key') });
@@ -194,6 +202,7 @@ export class SocketSession {
       idempotencyKey: frame.findString('idempotencyKey'),
       headers: readTrace(frame),
       cancel: end,
+      // Charges the items that a stream buffers to the user's memory quota.
       holdItems: () => this.#parts.holding.usage.holdItems(this.#parts.caller().principal),
     });
     const call = {
@@ -230,6 +239,7 @@ export class SocketSession {
     const { id } = frame;
     const patterns = frame.strings('topic');
     const { holding, caller } = this.#parts;
+    // A list that is already too long is not expanded. The quota for patterns is called `filters`, as in MQTT.
     const count = patterns.length > patternsMax ? patterns.length : countPatterns(patterns);
     if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
     const bytes = weighPatterns(patterns);
@@ -276,6 +286,11 @@ export class SocketSession {
     else this.#parts.sendEvent(id, afterId);
   }
 
+  /**
+   * Sends an event whose message is not cached. `json` is the cached JSON of its value (a string), a promise of the
+   * whole message for a long value, `noCapacity` if too many long values are queued, or `undefined` if the value must
+   * be serialized here.
+   */
   #writeEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues, hasCapacity, dropped } = this.#parts;
     const json = longValues.written.find(event, reader) ?? longValues.write(event, reader, id, hasCapacity);

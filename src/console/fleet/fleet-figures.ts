@@ -10,7 +10,7 @@ import type { NodeFigures } from '../../node/summary/node-figures.js';
 /** Sums over all nodes at one time. A figure is absent if it is not known, or if the caller may not see it. */
 export interface FleetFigures {
   readonly atMs: number;
-  /** Devices that are connected to a node. Those behind edges do not count. */
+  /** Devices that are connected to a node. Those at an edge (a remote site that sends to this cluster) do not count. */
   readonly devices?: number;
   /** Open connections of devices and MQTT clients. */
   readonly connections?: number;
@@ -22,7 +22,7 @@ export interface FleetFigures {
   readonly bridges?: number;
   /** Events that consumers have not acknowledged. */
   readonly consumers?: number;
-  /** At an edge: records that the hub has not stored. */
+  /** At an edge: records that the hub, the cluster to which the edge sends, has not stored yet. */
   readonly edges?: number;
 }
 
@@ -66,6 +66,10 @@ export function roundToFigures(round: Round, before: Round | undefined): FleetFi
   return { atMs: round.atMs, ...Object.fromEntries(sums) };
 }
 
+/**
+ * Returns a node's reports per second. `reports` counts since the node's start, and `upMs` is its uptime. Returns
+ * `undefined` without a baseline, or if the node has restarted.
+ */
 function findRate(own: NodeFigures, before: NodeFigures | undefined, elapsedMs: number): number | undefined {
   // The node has started since the previous round, so all its reports fall into this interval.
   if (own.upMs < elapsedMs) return (1000 * own.reports) / elapsedMs;

@@ -78,6 +78,7 @@ export class FleetRecord {
   async #fetchCurrent(): Promise<FleetFigures> {
     const earlier = [this.#viewed, this.#recorded];
     const round = await fetchFigures(this.#rpc, this.#node.parts);
+    // The baseline of a rate must be old enough to give a stable value, and recent enough to give a current one.
     const isUseful = ({ nowMs }: Round): boolean =>
       round.nowMs - nowMs >= cacheMs / 2 && round.nowMs - nowMs < 1.5 * minuteMs;
     this.#viewed = round;
@@ -89,6 +90,7 @@ export class FleetRecord {
     this.#recorded = undefined;
     if (!this.#findRecorders().includes(this.#node.name)) return;
     const round = await fetchFigures(this.#rpc, this.#node.parts);
+    // This node has just become a recorder, so it first fetches the earlier minutes.
     if (before === undefined) await this.#copy();
     if (this.#isStopped) return;
     this.#recorded = round;
@@ -113,8 +115,8 @@ export class FleetRecord {
   async #copyFromOthers(): Promise<void> {
     const { clock, logger } = this.#node.parts;
     const [afterMs, startMs] = [this.#copiedMs, clock.wallMs()];
-    // Query `recordersMax` others even if this node records: the console that it displaced may be the only one with the
-    // history.
+    // Query `recordersMax` other consoles even if this node is a recorder. It may have just replaced a former recorder,
+    // which can be the only console that has the history.
     const others = nodesOf(this.#rpc, minutes.service)
       .filter((name) => name !== this.#node.name)
       .slice(0, recordersMax);
@@ -125,8 +127,8 @@ export class FleetRecord {
       if (result.status === 'rejected') logger.debug('a console has not given its record', { error: result.reason });
       else for (const figures of result.value) if (isWithinLastDay(figures, clock.wallMs())) this.#day.add(figures);
     }
-    // Advance cautiously: the newest minute may not be recorded yet, and a console that has just started has not copied
-    // the history yet.
+    // Advance only if every console has returned something, because one that has just started may not have copied the
+    // history yet. Stay three minutes behind, because the newest minutes may not be recorded yet.
     const isComplete = results.length > 0 && results.every((one) => one.status === 'fulfilled' && one.value.length > 0);
     if (isComplete) this.#copiedMs = startMs - 3 * minuteMs;
   }

@@ -1,7 +1,8 @@
 /**
- * The public API of bridges. A bridge stores the events that its forwards select in a queue on disk, and sends them
- * from there to an external server. It has one or more parts, each with its own queue and connection. A message that it
- * gives up on becomes a dead letter, which is kept in a separate stream.
+ * The public API of bridges. A bridge stores events in a queue on disk, and sends them from there to an external
+ * server. Its *forwards* are the items of its file that select those events. It has one or more *parts*, each with its
+ * own queue and connection. A message that it stops retrying becomes a *dead letter*, which is kept in a separate
+ * stream.
  */
 import type { BridgeEnd } from './api/bridge.js';
 import type { BridgeCounters, BridgeServerInfo } from './api/bridge-results.js';
@@ -66,14 +67,16 @@ export interface BridgePage {
 export type BridgeState = 'connected' | 'backup' | 'paused' | 'connecting' | 'away';
 
 /**
- * Counts events that are not in the queue, since their node started. `arriving`: on their way to the queue. `missed`:
- * the queue could not accept them.
+ * Counts events that are not in the queue, since their node started. `arriving`: on their way to the queue. `filtered`:
+ * excluded by `where`. `looped`: dropped because they have come back through a loop of bridges. `missed`: the queue
+ * could not accept them.
  */
 export type BridgeIntakeCounters = Readonly<Record<'arriving' | 'filtered' | 'looped' | 'missed', number>>;
 
 /**
- * Counts the outcomes of messages from subscriptions, since their node started. `unheard`: published without a
- * subscriber.
+ * Counts the outcomes of messages that the bridge has received from its server, since their node started. `unheard`:
+ * published without a subscriber. `filtered`: excluded by `where`. `looped`: came back through a loop of bridges.
+ * `repeated`: a duplicate. `dead`: moved to the dead letters.
  */
 export type BridgeReceiveCounters = Readonly<
   Record<'published' | 'unheard' | 'filtered' | 'looped' | 'repeated' | 'dead', number>

@@ -3,7 +3,10 @@ import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import type { HostParts } from '../../host/host-parts.js';
 import { declareCounter, declareGauge, type GaugeReading } from '../../io/metrics/declared-metric.js';
 
-/** The metrics of bridges. */
+/**
+ * The metrics of bridges. A *part* is one queue of a bridge, with its connection. Where a comment lists words, they are
+ * the values of the metric's last label.
+ */
 const bridgeMetrics = {
   /** `taken`, `delivered`, `waiting`, `inFlight`, `repeated`. */
   messages: declareGauge<'bridge' | 'part' | 'state'>(

@@ -1,7 +1,8 @@
 /**
  * The dependencies of a bridge, which carries events to an external system and back. A bridge has one or more parts. A
  * part is a queue, which is stored as a stream, and a connection to the server. The node that is the leader of that
- * stream sends its records. `BridgeParts` is not a list of such parts, but the context that they share on one node.
+ * stream sends its records, and stores how far it has come (the *progress*). A record is *finished* once it is
+ * delivered or dropped. `BridgeParts` is not a list of such parts, but the context that they share on one node.
  */
 import type { Clock } from '../../base/clock.js';
 import type { LimitedLog } from '../../base/limited-log.js';
@@ -21,7 +22,7 @@ import type { Sinks } from '../../state/sinks/api.js';
 /** A queue whose leader is this node. */
 export interface QueueLeader {
   readonly log: Pick<Log, 'id' | 'first' | 'end' | 'next' | 'trim'>;
-  /** True if only one side of a network partition can store a position. */
+  /** True if only one side of a network partition can store progress. */
   readonly isStrict: boolean;
   /**
    * True if both sides of a network partition can have a leader. Their records are merged afterwards, but only the

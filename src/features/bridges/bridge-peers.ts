@@ -33,8 +33,8 @@ interface RetainedQuery {
 }
 
 /**
- * The service between the nodes of a bridge. Each node registers one instance for each bridge that it runs, with the
- * bridge's name as the instance id.
+ * The RPC service between the nodes that run a bridge, which carries events to an external system. Each node registers
+ * one instance for each bridge that it runs, with the bridge's name as the instance id.
  */
 const peersContract = defineService('scalebus.bridge-peers', {
   version: '1.0.0',
@@ -45,27 +45,27 @@ const peersContract = defineService('scalebus.bridge-peers', {
     skip: call<void, number>(),
     send: call<SentMessage>(),
     receipts: call<readonly Receipt[]>({ idempotent: true }),
-    // An earlier release has neither `queues` nor `retained`. `queues` returns `undefined` unless the bridge sends to
-    // the given server (`place`).
+    // `queues` and `retained` find the retained MQTT messages that are still queued for a server. An earlier release
+    // has neither. `queues` returns `undefined` unless the bridge sends to the given server.
     queues: call<string, readonly QueueState[] | undefined>({ idempotent: true }),
     retained: call<RetainedQuery, FoundRetained | undefined>({ idempotent: true }),
-    // `flush` and `awaitSent` are only for the bridges of features, which an earlier release does not run. Their input
-    // is the timeout. `flush` returns true once the accepted events are in their queues, and `awaitSent` returns the
-    // `untilMs` of each part.
+    // `flush` and `awaitSent` are only for the internal bridges of features, which an earlier release does not run.
+    // Their input is the timeout. `flush` returns true once the accepted events are in their queues. `awaitSent`
+    // returns, for each queue, the wall time before which all messages are delivered or dropped.
     flush: call<number, boolean>({ idempotent: true }),
     awaitSent: call<number, readonly number[]>({ idempotent: true }),
-    // Like `awaitSent`, but does not wait for keys that the connector has put on hold. An earlier release has only
-    // `awaitSent`.
+    // Like `awaitSent`, but does not wait for message keys that the connector has told to wait because a part of the
+    // server is down. An earlier release has only `awaitSent`.
     awaitPassing: call<number, readonly SentState[]>({ idempotent: true }),
   },
 });
 
 const sendOptionNames = new Set(['id', 'key', 'headers']);
 
-/** Validates a message and passes it to a bridge on this node. */
+/** Validates a message and passes it to the `intake` of a bridge on this node, which appends it to the queue. */
 export function sendLocally({ intake }: RunningBridge, { topic, value, options, isKept }: SentMessage): Promise<void> {
   checkOptionNames(options, sendOptionNames, 'send');
-  // The id is stored as a header.
+  // The id will be stored as a header, so validate the options with that header present.
   checkAppendOptions({ ...options, topic, headers: { ...options.headers, 'scalebus-id': '' } });
   return intake.send(normalizeTopic(topic), value, options, isKept === true);
 }
@@ -88,11 +88,11 @@ async function readLocalRetained(
 
 /**
  * Lets any node query and control a bridge, wherever it runs. A bridge has one or more parts, each a queue with its
- * connection, and they may run on different nodes. This class registers an RPC service for each local bridge, and calls
- * those services on all nodes to combine their results.
+ * connection, and they may run on different nodes. `runners` has the parts that this node runs. This class registers an
+ * RPC service for each local bridge, and calls those services on all nodes to combine their results.
  *
- * A `place` identifies the first server of a bridge by its hosts and user. The bridges of features are internal ones,
- * such as the one with which the history writes to a database.
+ * The `file.place` of a bridge identifies its first server by hosts and user. The bridges of features are internal
+ * ones, such as the one with which the history writes to a database.
  */
 export class BridgePeers implements OtherBridges {
   readonly #rpc: HostNode['rpc'];
@@ -148,6 +148,7 @@ export class BridgePeers implements OtherBridges {
     };
   }
 
+  /** Lists the bridges that may send to a server. One that does not run on this node cannot be ruled out. */
   names(place: string): readonly string[] {
     return [...new Set(this.#rpc.instances(peersContract).map(({ id }) => id))].filter((name) => {
       const here = this.#localBridges.get(name);
@@ -204,9 +205,9 @@ export class BridgePeers implements OtherBridges {
   }
 
   /**
-   * Waits until all messages that the nodes have accepted for a single-part bridge are finished, except those of keys
-   * that the connector has put on hold. In the result, all messages from before the wall time `untilMs` are finished.
-   * It is `Infinity` if all are, and 0 if that is unknown.
+   * Waits until all messages that the nodes have accepted for a single-part bridge are delivered or dropped, except
+   * those whose keys the connector has told to wait. In the result, all messages from before the wall time `untilMs`
+   * are finished. It is `Infinity` if all are, and 0 if that is unknown.
    */
   async awaitSent(name: string, waitMs: number): Promise<SentState> {
     const nodes = this.#nodesOf(name);

@@ -20,13 +20,14 @@ export function createNodeCounters(): Pick<BridgeInfo, 'intake' | 'received'> {
 
 const worstFirst: readonly BridgeState[] = ['away', 'connecting', 'paused', 'backup', 'connected'];
 
-/** True if a part is connected and can write. */
+/** True if a part is connected, to its first server or a backup, and has no write error (`trouble`). */
 export function isReady({ state, trouble }: BridgePartInfo): boolean {
   return (state === 'connected' || state === 'backup') && trouble === undefined;
 }
 
 /**
- * Adds up the reports of all nodes to the status of the whole bridge. The state is `away` if a part is in no report.
+ * Combines the reports of all nodes into the status of the whole bridge. The state is `away` if a part is in no report,
+ * which means that no node is sending from its queue.
  */
 export function joinReports(name: string, reports: readonly NodeReport[]): BridgeInfo {
   const [first = { ...createNodeCounters(), type: 'unknown', count: 1 }, ...others] = reports;

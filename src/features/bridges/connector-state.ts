@@ -1,7 +1,7 @@
 /**
  * Lets the connector of an internal bridge store its own state with the bridge's queue. A connector is the code that
- * speaks to the external system. That of the history, which writes to a database, may confirm a message to the bridge
- * before all work for it is done, and must not forget that work in a crash.
+ * speaks to the external system. For example, the connector with which the device history writes to a database may
+ * confirm a message to the bridge before all work for it is done, and must not forget that work in a crash.
  */
 import type { StreamDefinition } from '../../state/streams/api.js';
 import type { BridgeDropReason } from './api/bridge-results.js';

@@ -11,9 +11,9 @@ const reasonHeader = 'dead-letter-reason';
 const truncatedHeadersBytesMax = 32 * 1024;
 
 /**
- * Stores the dead letters of one queue of a bridge. A dead letter is a message that the bridge has given up sending or
- * publishing. It is kept with the reason in the stream `<queue>.dead`, from which `scalebus bridge replay` retries it.
- * The stream is created when the first letter is added.
+ * Stores the dead letters of one queue of a bridge. A dead letter is a message that the bridge has stopped trying to
+ * send or publish. It is kept with the reason in the stream `<queue>.dead`, from which `scalebus bridge replay` retries
+ * it. The stream is created when the first letter is added. `parts` has the dependencies of the bridge.
  */
 export class DeadLetters {
   readonly name: string;
@@ -25,6 +25,8 @@ export class DeadLetters {
   constructor(queue: string, { copies, strict }: StreamDefinition, parts: BridgeParts) {
     this.name = `${queue}.dead`;
     this.#parts = parts;
+    // The stream gets as many replicas (`copies`) as the queue. A `strict` queue, which never has two leaders, has two
+    // by default.
     this.#definition = {
       ...withoutUndefined({ copies: copies ?? (strict === true ? 2 : undefined) }),
       retention: { bytes: 1024 ** 3 },
@@ -48,6 +50,7 @@ export class DeadLetters {
     const id = `${letter.id ?? newId()} ${newId()}`;
     const value = queues.encode(letter.value);
     const write = (headers: StreamEvent['headers']): Promise<unknown> =>
+      // `edge` and `missed` only apply to the records of other streams.
       this.#writer.write({ topic, value, head: { source, id, key, headers, edge: undefined, missed: undefined } });
     try {
       await write({ ...letter.headers, [reasonHeader]: reason });
@@ -81,6 +84,7 @@ export class DeadLetters {
       if (letter.sequence >= end) break;
       letters.push({
         ...letter,
+        // Remove the suffix that `add` has appended.
         id: (letter.id ?? '').replace(/ \S+$/, ''),
         headers: withoutHeaders(letter.headers, [reasonHeader]),
       });

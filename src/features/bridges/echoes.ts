@@ -10,8 +10,9 @@ import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/ma
  * Detects echoes: events that another bridge has received, and that this bridge would only send back to where they came
  * from. `Intake` drops them, so that bridges in opposite directions do not pass a message around in a loop. Two headers
  * reveal an echo:
- * - The back mark is a hash of the server and the topic from which the event was received.
- * - The hops are one loop mark for each bridge that has forwarded the event: a hash of its id and the remote topic.
+ * - The *back mark* is a hash of the server and the topic from which the event was received.
+ * - The *hops* header has one *loop mark* for each bridge that has forwarded the event. That is a hash of the bridge's
+ *   id (`#origin`) and the remote topic.
  */
 export class Echoes {
   readonly #parts: BridgeParts;
@@ -26,11 +27,15 @@ export class Echoes {
     void this.#fetchOrigin();
   }
 
-  /** True if sending the event through the forward in `match` would be an echo. `file.place` identifies the server. */
+  /**
+   * True if sending the event would be an echo. `match` has the forward, the item of the bridge file that has selected
+   * the event, and `file.place` identifies the server.
+   */
   has(file: BridgeFile, event: BusEvent, match: Match): boolean {
     const back = event.headers[backHeader];
     const hops = readHops(event.headers);
     if (back === undefined && hops.length === 0) return false;
+    // A forward with both a condition and a mapping may be a deliberate loop, which its condition ends.
     if (mayEndOwnLoop(match.forward)) return false;
     const topic = findRemoteTopic(event, match);
     if (topic === undefined) return false;

@@ -31,22 +31,23 @@ import { decodeInSlices, type Forward } from './file/read-routes.js';
 type StringMap = BusEvent['headers'];
 
 /**
- * The remote topic, key and headers that are derived from an event's topic and headers. `given` has the headers of that
- * event.
+ * The remote topic, key and headers that are derived from an event's topic and headers. `given` has the headers of the
+ * event itself.
  */
 interface Address extends Pick<BridgeMessage, 'topic' | 'key' | 'headers'> {
   readonly given: StringMap;
 }
 
-/** A forward that matches a topic. */
+/** A forward, an item of the bridge file that selects events to send, that matches a topic. */
 export interface Match {
   /** The index of the forward in the bridge file. */
   readonly route: number;
   readonly forward: Forward;
   readonly captures: StringMap;
   /**
-   * The traits (fingerprints) of all forwards that match the topic, separated by commas. For a sent message that
-   * matches no pattern, it is the index of its forward, a colon, and the traits of all forwards.
+   * Identifies the set of forwards among which this one matched: their fingerprints (`traits`), separated by commas.
+   * For a message from `send` that matches no pattern, it is the index of its forward, a colon, and the fingerprints of
+   * all forwards.
    */
   readonly among: string;
   /** Caches the address of the last message, because most messages of a topic have the same address. */
@@ -125,7 +126,9 @@ export class Forwards {
       record.id ??
       `${origin}-${timeMs}-${sequence}`;
     const { forward } = match;
-    // An earlier release may have queued the record under a version of the file that is no longer known.
+    // A record of an earlier release may have been queued under a version of the file that is no longer known, so its
+    // condition is checked again. Not if the condition reads the current time (`asksTime`), because its result may have
+    // changed for that reason alone.
     const needsWhereCheck = isWhereNew || (mark.among === undefined && !forward.asksTime);
     const mapping = { record, match, id, origin, isUnasked: needsWhereCheck };
     if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
@@ -252,8 +255,9 @@ const noPayload = new Uint8Array(0);
  */
 const syncEncodedBytesMax = 524_288;
 /**
- * Maximum heap size of an already decoded value that is mapped synchronously. Its estimated heap size is many times the
- * length of its JSON. The factor is lower than that, because the value may consist of one long string.
+ * Maximum heap size of an already decoded value that is mapped synchronously. A decoded value usually takes many times
+ * the length of its JSON. The limit is nevertheless only four times as high, because the value may consist of one long
+ * string.
  */
 const syncDecodedBytesMax = 4 * syncEncodedBytesMax;
 

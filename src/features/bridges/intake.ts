@@ -83,13 +83,15 @@ export class Intake {
     });
     const take = (event: SinkEvent): Promise<unknown> | undefined =>
       this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
-    // A bridge with connector state is a history. It serves queries and removals by the position of its queue, so it
-    // would not see events in a backlog, the separate stream in which reports wait while a sink is stuck.
+    // While a sink is stuck, its reports can wait in a backlog, a separate stream. The bridge of the device history
+    // (the only one with `endState`) must not use one: it serves queries and removals by the position of its queue, and
+    // would not see those reports.
     const takesBacklog = file.endState === undefined || undefined;
     this.#claim = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
       logger.info('a node does not know a new bridge yet', { bridge: name, error });
     });
+    // Wait until the other nodes know the sink.
     await this.#claim?.known();
   }
 
@@ -98,7 +100,7 @@ export class Intake {
     await this.#claim?.withdraw();
   }
 
-  /** Like `withdraw`, for a bridge that other nodes are about to start. */
+  /** Like `withdraw`, for a bridge that other nodes are about to start: reports keep waiting for it. */
   handOver(): void {
     this.#claim?.handOver();
   }
@@ -197,6 +199,8 @@ export class Intake {
       const isReport = mayRepeat && sent === undefined;
       const waits = !isReport && this.#file.ack === 'delivered';
       const kind = sent === undefined ? 'event' : 'sent';
+      // The route mark tells the sender of the queue to which forward the record belongs, and which node waits for its
+      // receipt.
       const mark = routeMarkToString({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
       // A report's order header has no meaning outside the cluster. A route mark that a publisher has set is replaced.
       const { [orderHeader]: _order, ...headers }: Record<string, string> = event.headers;
@@ -210,7 +214,7 @@ export class Intake {
     } catch (error) {
       this.#recordMissed(1, `${topic}: ${errorText(error)}`);
       const clusterError = ClusterError.from(error, 'invalid-value');
-      // A condition that fails for a report would fail for every retry too.
+      // A condition that fails would fail for every retry too, so change the code to one that is not retried.
       const isFinal = keptId !== undefined && clusterError.code === 'handler-failed';
       return Promise.reject(
         isFinal ? new ClusterError('invalid-value', withoutCode(clusterError.message)) : clusterError,

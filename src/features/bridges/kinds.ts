@@ -31,6 +31,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     stage: 'storage',
     check: async (document) => checkReplication(host, document, await read(document)),
     test: async (document) => (await load()).test(await read(document)),
+    // Reports whether a new version lowers the retention of the queue, and so may delete queued messages.
     findLoss: ({ before, after }) => {
       if (after === undefined) return undefined;
       const known = before ? readQueue(before) : host.find(streams)?.streams.definitionOf(`bridge.${after.name}`);
@@ -42,6 +43,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       // At shutdown, the node stops its bridges itself, after everything that may publish.
       return {
         update: run,
+        // The problem that the status of the resource shows, if any.
         trouble: () => {
           const writeError = bridges.findWriteError(document.name);
           return writeError === undefined
@@ -50,6 +52,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
         },
         stop: async (reason) => {
           const { name } = document;
+          // If the document still exists, it now selects other nodes.
           if (reason === 'removed') await (await load()).remove(name, exists(`bridge/${name}`) ? 'moved' : 'deleted');
           else if (reason === 'replaced') await (await load()).stop(name);
         },
@@ -79,8 +82,8 @@ async function readDocument(
   read: (source: BridgeSource) => Promise<BridgeFile>,
 ): Promise<BridgeFile> {
   if (!selectsNodes(document)) return read(document);
-  // Default to `oldest`. Otherwise, other nodes would choose one of the selected nodes for each event, which breaks the
-  // order.
+  // If the bridge only runs on selected nodes, `intake` defaults to `oldest`, so that one of them takes all events.
+  // Otherwise, the other nodes would choose one of the selected nodes for each event, which breaks the order.
   const intake = findSpelling('intake', Object.keys(document.fields)) ?? 'intake';
   return read({ ...document, fields: { [intake]: 'oldest', ...document.fields } });
 }

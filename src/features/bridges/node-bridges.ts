@@ -118,6 +118,8 @@ export class NodeBridges {
   async remove(name: string, reason: 'ended' | 'moved' | 'deleted'): Promise<void> {
     const intake = this.#running.get(name)?.bridge.intake;
     if (reason === 'moved') intake?.handOver();
+    // A bridge is registered as a sink, for which the acknowledgements of device reports wait. Deleting it removes that
+    // registration for all nodes, and otherwise only this node's is withdrawn.
     const unlisted = reason === 'deleted' ? this.#shared.claims?.remove('bridge', name) : intake?.withdraw();
     await Promise.all([unlisted, this.stop(name)]);
   }
@@ -140,7 +142,10 @@ export class NodeBridges {
     return running === undefined ? this.peers.send(name, message) : sendLocally(running.bridge, message);
   }
 
-  /** Returns the error of a part on this node that has been unable to write for some time. */
+  /**
+   * Returns the error of one of the bridge's queues on this node that has been unable to write to the server for some
+   * time.
+   */
   findWriteError(name: string): string | undefined {
     const runners = this.#running.get(name)?.bridge.runners.values() ?? [];
     return Array.from(runners, ({ lastingWriteError }) => lastingWriteError).find((error) => error !== undefined);

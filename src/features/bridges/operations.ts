@@ -1,3 +1,8 @@
+/**
+ * Declares the operations on bridges. Each operation is a method of the built-in service (`wire`), and may have an HTTP
+ * endpoint and a CLI command. `right` is the permission that it requires.
+ */
+
 import { call } from '../../cluster/rpc/contract.js';
 import { fields } from '../../config/kinds.js';
 import { ClusterError } from '../../base/errors.js';
@@ -10,11 +15,13 @@ import { test } from '../../state/resources/api/resource-changes.js';
 import type { BridgeInfo, BridgePage } from './api.js';
 import { bridgeToLine, bridgeToLines, testToLine } from './commands/bridge-lines.js';
 
+/** The error if no node offers the service. */
 const absent = { code: 'not-found', text: 'no node runs a bridge; add one with scalebus apply' } as const;
 const service = { name: 'scalebus.bridges', version: '1.0.0', absent } as const;
 const list = defineWire(service, 'list', call<BridgePage, readonly BridgeInfo[]>(idempotent));
 const one = {
   input: fields({ name: required('the bridge') }),
+  // Converts the input to the argument of the method, which is only the name.
   send: ({ name }: { readonly name: string }) => name,
 };
 const change = { ...one, right: ['manage', 'bridges'], audit: ['name'], recorded: { isBare: true } } as const;

@@ -1,4 +1,8 @@
-/** A message of a batch that the server did not accept. */
+/**
+ * A message of a batch that the external server did not accept. A bridge's connector returns these from `send`.
+ * Messages with the same key keep their order, and the dead letters are a stream for those that the bridge stops
+ * retrying.
+ */
 export interface BridgeFailure {
   /** The position of the message in the batch. */
   readonly index: number;
@@ -17,8 +21,9 @@ export interface BridgeFailure {
   readonly reason: string;
   /**
    * Set this if the server may return the same error for every message, as for a missing topic or permission. The
-   * message is then only dead-lettered if another message of its forward has succeeded since its last failure. Until
-   * then its key waits. Unlike `unclear`, this needs a result for each message, and keeps the link open.
+   * message is then only dead-lettered once there is a witness that the server works: another message of the same
+   * `forwards` item has succeeded since this one last failed. Until then its key waits. Unlike `unclear`, this needs a
+   * result for each message, and keeps the connection open.
    * @defaultValue false
    */
   readonly needsWitness?: boolean;
@@ -28,6 +33,7 @@ export interface BridgeFailure {
  * Message counts, which are stored with the queue. At every moment, `taken = delivered + waiting + inFlight + dropped`.
  */
 export interface BridgeCounters {
+  /** Messages that have entered the queue. */
   readonly taken: number;
   readonly delivered: number;
   readonly waiting: number;
@@ -37,7 +43,11 @@ export interface BridgeCounters {
   readonly repeated: number;
 }
 
-/** Why a message left the queue without delivery. All but `queue-limit` and `damaged` go to the dead letters. */
+/**
+ * Why a message left the queue without delivery. `attempts`: it has used up its retries. `mapping`: its expressions or
+ * templates have failed. `queue-limit`: a limit of the queue has removed it. `damaged`: its record was corrupt. All but
+ * `queue-limit` and `damaged` go to the dead letters.
+ */
 export type BridgeDropReason = 'refused' | 'too-large' | 'attempts' | 'mapping' | 'queue-limit' | 'damaged';
 
 /** The health of one server. `recovering`: its probes succeed. `standby`: it has not failed, and is not needed. */

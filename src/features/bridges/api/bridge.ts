@@ -91,11 +91,15 @@ export interface BridgeConnector {
    */
   test?(server: BridgeServer, context: BridgeContext): Promise<string | undefined>;
   /**
-   * Ends the session in which the backup server `left` collects messages for the subscriptions. It MUST NOT disturb the
-   * link to `active`. Resolves with true if there was such a session. If it rejects, the bridge retries.
+   * Called after the bridge has switched from the backup server `left` to the server `active`. Ends the session in
+   * which `left` would go on collecting messages for the subscriptions. It MUST NOT disturb the link to `active`.
+   * Resolves with true if there was such a session. If it rejects, the bridge retries.
    */
   endSession?(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean>;
-  /** Selects the messages that the server will retain on topics of these filters, for another bridge that subscribes to them. */
+  /**
+   * For MQTT: returns a selector for the outgoing messages that the server will retain on topics of these filters.
+   * Another bridge that subscribes to those topics uses it to find the ones that are still queued.
+   */
   selectRetained?(filters: readonly string[]): WantedRetained;
   /** Opens a connection for one read of a device's stored reports. `cancel` is cancelled when the reader stops. */
   history?(server: BridgeServer, cancel: CancelToken): Promise<ReadDeviceHistory>;
@@ -158,7 +162,7 @@ export interface BridgeContext {
   dial(server: BridgeServer, defaultPort: number): Promise<Connection>;
 }
 
-/** Selects retained messages of a queue. */
+/** Selects the queued messages that an MQTT server will retain once they are sent. `has` tests one message. */
 export interface WantedRetained {
   /**
    * True if a forward sets the retain flag. Otherwise only messages that arrived with the flag are read, which is much

@@ -35,7 +35,8 @@ export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
   /** Computes the key of a message when it is sent. It replaces the field `key`. */
   readonly keyOf: (event: BusEvent) => string;
   /**
-   * The connector's unfinished work for messages that it has confirmed. It is stored with the position of the queue.
+   * Follow-up work that the connector still has to do for messages that it has already confirmed. It is stored with the
+   * position of the queue. (`end` is the API's name for a connector.)
    */
   readonly endState?: ConnectorState;
 }
@@ -45,8 +46,8 @@ export interface FeatureBridge {
   /** Resolves when the queue has the message. */
   send(topic: string, value: unknown): Promise<void>;
   /**
-   * Waits until the messages accepted so far are delivered or dropped, except those of keys that the connector has put
-   * on hold. After a timeout, the result says up to which time they are.
+   * Waits until the messages accepted so far are delivered or dropped, except those whose key the connector has told to
+   * wait. After a timeout, the result has the time up to which all messages are finished.
    */
   awaitSent(waitMs: number): Promise<SentState>;
   info(): Promise<BridgeInfo>;
@@ -96,8 +97,10 @@ async function read(
 ): Promise<BridgeFile> {
   const tools = createFileTools(clock, {}, true);
   const file = await readBridge({ ...source, name: 'feature' }, new Map(Object.entries(connectors)), tools);
+  // `isFixedByTopic` would declare that the key depends only on the topic, but `keyOf` may also read the value.
   const forwards = file.forwards.map((forward) => ({ ...forward, key: keyOf, isFixedByTopic: false }));
-  // The feature knows why its connector puts a key on hold, and reports that itself.
+  // With `isWaitingNormal`, the bridge does not report a waiting key as an error unless it blocks other keys. The
+  // feature knows why its connector makes a key wait, and reports that itself.
   return {
     ...file,
     name,

@@ -205,6 +205,7 @@ async function publish(session: Session, batch: readonly BridgeMessage[]): Promi
 
 function toSubject(topic: string): string {
   const subject = topic.replaceAll('/', '.');
+  // Rejects system subjects (`$`), whitespace and control characters, and tokens that are empty or wildcards.
   const isWrong = /^\$|[\s\p{Cc}]|(?:^|\.)[*>]?(?:\.|$)/u.test(subject) || utf8Length(subject) > subjectBytesMax;
   if (isWrong) {
     throw new ClusterError(
@@ -216,9 +217,9 @@ function toSubject(topic: string): string {
 }
 
 /**
- * Classifies a publish error. Throws if it is an error of the link and not of the message. With `needsWitness`, the
- * bridge only gives up on the message if others of its forward succeed. `unclear` means that either the message or the
- * server may be the cause.
+ * Classifies a publish error. Throws if it is an error of the connection and not of the message. With `needsWitness`,
+ * the bridge only drops the message if others from the same item of `forwards` succeed. `unclear` means that either the
+ * message or the server may be the cause.
  */
 async function toRefusal(session: Session, error: unknown, subject: string): Promise<Refusal> {
   const reason = errorText(error);
@@ -226,6 +227,7 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
     return { kind: 'too-large', reason };
   }
   const isSilent = error instanceof session.nats.TimeoutError;
+  // The client reports `JetStreamNotEnabled` if nobody listens to the subject.
   if (isSilent ? await hasNoStream(session, subject) : readField(error, 'name') === 'JetStreamNotEnabled') {
     return { kind: 'retry', needsWitness: true, reason: `no stream of JetStream has the subject ${subject}` };
   }
@@ -265,6 +267,7 @@ function trackWaiting(
   const renew = (): void => {
     if (connection.isClosed()) return;
     for (const message of waiting) message.working();
+    // Renew four times per acknowledgement timeout.
     cancelTimer = clock.setTimer(after(clock.now(), Math.max(100, ackWaitNs / 4e6)), renew);
   };
   let cancelTimer = clock.setTimer(clock.now(), renew);

@@ -19,6 +19,7 @@ export function readLz4Frame(bytes: Uint8Array, bytesMax: number): Uint8Array {
   // Skip the maximum block size, the optional content size, and the header checksum.
   reader.skip((flags & hasContentSize) === 0 ? 2 : 10);
   const output = new ByteWriter(Math.min(bytesMax, 4 * bytes.length));
+  // The highest bit of a block's size marks an uncompressed block, and a size of 0 ends the frame.
   for (let size = readSize(reader); size !== 0; size = readSize(reader)) {
     const block = reader.bytes(size % isStored);
     if (size >= isStored) append(output, block, bytesMax);
@@ -56,6 +57,7 @@ function unpackBlock(block: ByteReader, output: ByteWriter, bytesMax: number): v
   if (!block.ok) throw new RangeError('a block of LZ4 is cut');
 }
 
+/** Reads a length that starts in four bits of the token. 15 means that bytes follow, up to the first one below 255. */
 function readLength(block: ByteReader, start: number): number {
   let length = start;
   for (let more = start === 15 ? 255 : 0; more === 255; length += more) more = block.u8();

@@ -22,11 +22,12 @@ export interface Item<Data> {
 export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | undefined>;
 
 /**
- * Collects the messages of one batch that the server did not accept. The connector of a bridge creates one for each
- * batch, and returns its `failures`. If a server rejects a whole request, `send` bisects it to find the bad messages,
- * so that they do not block the good ones.
+ * Collects the messages of one batch that the server did not accept. The connector of a bridge, which speaks the
+ * server's protocol, creates one for each batch, and returns its `failures`. If a server rejects a whole request,
+ * `send` bisects it to find the bad messages, so that they do not block the good ones.
  *
- * A *lane* consists of the messages with the same forward, topic and key. Their order must be preserved.
+ * A *lane* consists of the messages with the same topic and key that come from the same item of the bridge's `forwards`
+ * (`route`). Their order must be preserved.
  */
 export class Outcome {
   readonly #batch: readonly BridgeMessage[];
@@ -37,6 +38,7 @@ export class Outcome {
   /** Deadline for bisecting, which is half of the send timeout. */
   readonly #bisectDeadline: MonotonicMs;
   readonly #onRepeated: BridgeContext['onRepeated'];
+  /** True once the server has accepted a request of this batch. */
   #hasStored = false;
 
   constructor(
@@ -98,7 +100,8 @@ export class Outcome {
   async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>, isRepeated = false): Promise<void> {
     const items = this.#blockedLanes.size === 0 ? all : all.filter((item) => !this.isBlocked(item));
     if (items.length === 0) return;
-    // A batch that needs many requests would miss its deadline on every retry.
+    // A batch that needs many requests would miss the send timeout on every retry. So once some messages have a result
+    // and the time is up, the others are left for a later batch.
     if ((this.#hasStored || this.#refusals.size > 0) && this.#clock.now() > this.#bisectDeadline) {
       this.fail(items, { kind: 'retry', reason: 'the batch needs too many requests: lower batch.messages' });
       return;

@@ -27,6 +27,7 @@ const timeDigits = /^((?:19|20|21)\d{6})(\d{6})(?:(\d{3})|\.(\d+))?$/;
  */
 export function readTime(value: unknown): ExactTime {
   const time = findTime(value);
+  // 8.64e15 milliseconds is the range of a `Date`.
   if (time !== undefined && Math.abs(time.ms) <= 8.64e15) return time;
   throw new ClusterError(
     'invalid-value',
@@ -53,6 +54,7 @@ function findNumber(count: number): ExactTime | undefined {
   if (findEpochMs(count) === undefined) return undefined;
   // A double cannot hold all digits of nanoseconds and can be slightly below its microsecond, so round to that.
   if (count >= 1e18) return parseDigits(String(((BigInt(count) + 500n) / 1000n) * 1000n));
+  // Keep microseconds: six decimals for seconds (below 1e11), and three for milliseconds (below 1e14).
   return parseDigits(count.toFixed(count < 1e11 ? 6 : count < 1e14 ? 3 : 0));
 }
 

@@ -159,7 +159,8 @@ class RedisLink {
         } catch (error) {
           const reason = errorText(error);
           if (!(error instanceof this.#redis.ErrorReply) || serverError.test(reason)) throw error;
-          // Each command has its own response, so the batch need not be bisected.
+          // Each command has its own response, so the batch need not be bisected. With `needsWitness`, the bridge only
+          // drops the message if others succeed, because the same error may hit all of them.
           outcome.fail([item], { kind: reason.startsWith('NOPERM') ? 'retry' : 'refused', needsWitness: true, reason });
         }
       });
@@ -186,8 +187,10 @@ class RedisLink {
   async #receive(deliver: Deliver): Promise<void> {
     const { subscriptions, group, start } = this.#settings;
     for (const [route, { isChannel, name }] of subscriptions.entries()) {
-      // Each subscriber of a channel gets every message, so only the first of the bridge's parallel parts subscribes.
+      // A bridge can be split into parallel parts, each with its own link. Each subscriber of a channel gets every
+      // message, so only the first part subscribes.
       if (isChannel && this.#context.part > 0) continue;
+      // Several subscriptions to one stream share the reader of the first one.
       if (!isChannel && this.#routesOf(name)[0] !== route) continue;
       const client = await within(
         this.#context.clock,
@@ -203,6 +206,7 @@ class RedisLink {
         continue;
       }
       await client.run('XGROUP', 'CREATE', name, group, start, 'MKSTREAM').catch((error: unknown) => {
+        // `BUSYGROUP` means that the group already exists.
         if (!errorText(error).startsWith('BUSYGROUP')) throw error;
       });
       this.#readStream(client, name, deliver).catch(this.#onLost);
@@ -226,6 +230,7 @@ class RedisLink {
   }
 
   #take(message: ReceivedMessage, deliver: Deliver): void {
+    // The constant estimates the overhead of a message in memory.
     const bytes = message.payload.length + 200;
     this.#waitingBytes += bytes;
     if (this.#waitingBytes <= waitingBytesMax) {
@@ -258,6 +263,8 @@ class RedisLink {
         position,
       );
       const entries = reply?.[0][1] ?? [];
+      // When idle, claim the abandoned entries of other consumers. They then count as unacknowledged entries of this
+      // one.
       if (entries.length === 0) {
         const [, claimed] = await client.run<[Buffer, Buffer[]]>(
           'XAUTOCLAIM',

@@ -95,7 +95,10 @@ function toReader(parts: LateSecret, reading: ReadContext): SecretReader {
 
 const expected = 'a string, { env: NAME } or { file: PATH }';
 
-/** Like `bridgeSecret`, but the value is not redacted. */
+/**
+ * A string that may refer to variables or files, which are only read when the bridge connects. Unlike with
+ * `bridgeSecret`, the value is not redacted.
+ */
 export const lateString = converted(lateSecret({ expected }), toReader);
 
 /** A secret that is read on every connect, and is then redacted from error messages. */
@@ -104,7 +107,10 @@ export const bridgeSecret = converted(lateString, (read, reading): SecretReader 
   return async () => secrets.register(await read());
 });
 
-/** A signing key. A key from `!file` keeps its trailing line break, because receivers verify with the whole file. */
+/**
+ * A signing key. Unlike other secrets, a key that the YAML tag `!file` has included keeps its trailing line break,
+ * because receivers verify with the whole file.
+ */
 export const signingSecret = converted(bridgeSecret, (read, reading): SecretReader => {
   if (findFileName(reading) === undefined) return read;
   const whole = String(reading.value);

@@ -82,6 +82,7 @@ export class Fields implements BridgeSettings {
     const own = Object.entries(this.#values).filter(([key]) => findField(group.shape, key, options) !== undefined);
     for (const [key] of own) this.#used.add(key);
     for (const [name, field] of Object.entries(group.shape)) {
+      // A deprecated field (`isOld`) is still accepted, but not suggested.
       if (field.traits.isOld !== true) this.#knownNames.add(unitNameOf(group.shape, name, field) ?? name);
     }
     const { captures } = this;
@@ -140,6 +141,7 @@ export class Fields implements BridgeSettings {
   }
 
   duration(name: string, unitMs = 1): number | undefined {
+    // A number without a unit is in `unitMs`. -1 means that the value is not such a number.
     const bare = findNumber(this.text(name)) ?? -1;
     return bare < 0 ? this.#readOne(name, duration({ min: 0 })) : Math.round(bare * unitMs);
   }
@@ -162,7 +164,7 @@ export class Fields implements BridgeSettings {
     return values === undefined ? undefined : this.#open([key], values, readField(this.#typed, key));
   }
 
-  /** Opens each item of a list as a group. A plain string item is shorthand for `{ [short]: item }`. */
+  /** Opens each item of a list as a group. A plain string item stands for a group with only the field `short`. */
   groups(name: string, short?: string): readonly Fields[] {
     const key = this.#use(name);
     const given = readField(this.#values, key) ?? [];
@@ -173,6 +175,7 @@ export class Fields implements BridgeSettings {
     });
   }
 
+  /** Creates the error to throw for an invalid field. `hint` tells the user what to write. */
   fault(name: string, hint: string): Error {
     const key = this.#findKey(name);
     const message = `${pathToText([...this.#path, key])}: ${hint}`;

@@ -26,11 +26,16 @@ export interface ConnectorEntry {
 }
 
 interface BridgeRules {
+  /** When a sender is acknowledged: once the bridge has the message in memory, in its queue, or at the server. */
   readonly ack: 'received' | 'stored' | 'delivered';
-  /** Which node takes an event from the bus. */
+  /**
+   * Which of the nodes that run the bridge takes an event from the bus: preferably the publisher's, or always the
+   * oldest.
+   */
   readonly intake: 'local-first' | 'oldest';
   /** Number of parallel queues, each with its own connection. */
   readonly parts: number;
+  /** Maximum number of bridges that a message may pass. */
   readonly hopsMax: number;
   readonly connectTimeoutMs: number;
   readonly sendTimeoutMs: number;
@@ -139,7 +144,8 @@ function readRules(top: Fields): BridgeRules {
     whenSplit,
     ...rules
   } = top.take(deliveryFields);
-  // Queue options that the file omits get the same defaults as for any stream.
+  // Queue options that the file omits get the same defaults as for any stream. `whenSplit: one` makes the queue
+  // `strict`: only one side of a network partition sends from it, which needs two replicas (`copies`).
   const strict = whenSplit === undefined ? undefined : whenSplit === 'one';
   const { bytes, messages: events, age: ageMs, whenFull, copies } = queue;
   if (strict === true && copies === 1) throw (top.group('queue') ?? top).fault('copies', 'give 2 with whenSplit: one');

@@ -38,6 +38,10 @@ export interface Forward extends Route {
   readonly asksTime: boolean;
 }
 
+/**
+ * Assigns each field of a route, by its normalized name, to one of the groups that the route's fingerprint hashes
+ * separately.
+ */
 type FieldGroups = ReadonlyMap<string, keyof RouteStrings>;
 
 const forwardGroups = groupFields(['remotetopic', 'prefix', 'suffix', 'table'], ['from', 'localtopic']);
@@ -63,6 +67,7 @@ export function readForward(fields: Fields, type: string): Forward {
   const from = filter === undefined ? (fields.takeOne(forwardFields, 'from') ?? []) : [filterToPattern(filter)];
   const patterns = withFieldError(fields, 'from', () => from.flatMap((text) => parsePattern(text)));
   const [names = [], ...others] = patterns.map(({ captures }) => captures.map(({ name }) => name));
+  // Expressions may only use the names that every pattern captures.
   fields.captures = [...names.filter((name) => others.every((other) => other.includes(name))), 'messageId'];
   const defaultTopic: EventFunction<string> = ({ topic }) =>
     (type === 'mqtt' || filter !== undefined ? findMqttTopic(topic) : undefined) ?? topic.slice(1);
@@ -73,6 +78,8 @@ export function readForward(fields: Fields, type: string): Forward {
     topic: readTopic(fields, 'remoteTopic', filter, defaultTopic),
     key: fields.takeOne(forwardFields, 'key'),
     headers: Object.entries(fields.takeOne(forwardFields, 'headers') ?? {}),
+    // A conservative test of the source text: any other variable, or any function call, may depend on more than the
+    // topic.
     isFixedByTopic: !/\b(?:value|headers|source|nowMs|messageId)\b|\(/.test(sources),
     asksTime: fields.describe().some(([name, text]) => name === 'where' && /\bnowMs\b/.test(text)),
     traits: readTraits(fields, forwardGroups),
@@ -87,6 +94,8 @@ export function readSubscription(fields: Fields, type: string): Route {
   const to = fields.takeOne(subscriptionFields, 'to');
   const traits = readTraits(fields, subscriptionGroups);
   if (to !== undefined) return { ...readValueFields(fields, true), topic: to, traits };
+  // Without `to`, the bus topic is `/<root>/<remote topic>`. Under `/mqtt`, payloads stay bytes by default, as those of
+  // MQTT clients do.
   const root = fields.takeOne(subscriptionFields, 'localTopic') === undefined ? type : 'mqtt';
   const filter = type === 'mqtt' ? fields.take(remoteFilter).remoteTopic : undefined;
   const path = readTopic(fields, 'localTopic', filter, ({ topic }) => topic);
@@ -134,6 +143,10 @@ function withFieldError<Value>(fields: Fields, name: string, convert: () => Valu
   }
 }
 
+/**
+ * Compiles the topic field `name` with its prefix and suffix. It is either a template, or has MQTT wildcards that are
+ * filled from those of `filter`.
+ */
 function readTopic(
   fields: Fields,
   name: string,

@@ -40,6 +40,7 @@ export function readServers(top: Fields, secrets: SecretRedactor): readonly [Ser
   const typed = new Map(top.describe());
   const toEntry = (given: (typeof server)[number]): ServerEntry => {
     const [address, own]: [ServerAddress, Login] = 'server' in given ? [given.server, given] : [given, {}];
+    // The user may be a secret that is only read on connect, so its source text in the file identifies it.
     const user = own.username === undefined ? (address.username ?? typed.get('username')) : typed.get('server');
     return { ...toServer(address, own, common, secrets), place: JSON.stringify([address.hosts, address.path, user]) };
   };
@@ -65,6 +66,7 @@ function toServer(
     return own[name] ?? (text === undefined ? common[name] : fill(text));
   });
   secrets.register(address.password ?? '');
+  // Redact the values of query parameters that look like credentials. `p` is InfluxDB's password.
   for (const [, value = ''] of url.matchAll(/[?&](?:p|[\w-]*(?:key|password|secret|token))=([^&]*)/gi)) {
     secrets.register(value);
   }
@@ -92,6 +94,7 @@ function toServer(
 function fillVariables(text: string, secrets: SecretRedactor): SecretReader {
   const parts = text.split(variableDelimiter);
   const fill = async (part: string, at: number): Promise<string> => {
+    // Literal text and variable names alternate.
     if (at % 2 === 0) return part;
     const value = secrets.register(await secrets.readPlaceholder(part));
     // Encode a value in the query, so that a password with `&` stays one parameter.

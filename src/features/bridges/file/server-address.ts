@@ -20,6 +20,7 @@ export const serverAddress = converted(lateSecret({ expected, required: true }),
     .join('');
   const [, given, login, list = '', path = ''] =
     /^(?:jdbc:)?([a-z][\w+.-]*):\/\/(?:([^/?]*)@)?([^/?@]+)([/?].*)?$/i.exec(text.trim()) ?? [];
+  // A variable must not stand for the scheme or a host.
   const [, variable] = (given === undefined ? text : list).split(variableDelimiter);
   if (variable !== undefined) {
     throw new Error(

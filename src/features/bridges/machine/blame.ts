@@ -1,3 +1,9 @@
+/**
+ * Decides whether a message or the server is to blame when a bridge cannot deliver. A *forward* (`route` in the code)
+ * is an item of the bridge file that sends events to one destination, such as a table. The evidence is whether other
+ * messages of the same forward are delivered.
+ */
+
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 
 /**
@@ -8,7 +14,7 @@ export interface Suspicion {
   failures: number;
   /** Failures after another message of the forward was delivered. At `strikesMax`, the message is blamed. */
   strikes: number;
-  /** The forward's `passes` at the first failure, or when the server was last found to be the cause. */
+  /** The forward's number of deliveries at the first failure, or when the server was last found to be the cause. */
   passes: number;
   /** The forward's `recoveries` at the time when `passes` was taken. */
   recoveries: number;
@@ -25,8 +31,9 @@ export interface BlameItem {
   readonly route?: number;
   suspicion?: Suspicion;
   /**
-   * The forward's `passes` at the last failure of this message with `needsWitness`. A connector sets that flag if the
-   * server may return the same error for every message.
+   * The forward's number of deliveries at the last failure of this message with `needsWitness`. A connector sets that
+   * flag if the server may return the same error for every message. A *witness* is a later delivery, which shows that
+   * the server works.
    */
   passesSeen?: number;
 }
@@ -75,9 +82,8 @@ const recentDeliveryMs = 5000;
  * Decides whether the message or the server has caused an ambiguous failure of a bridge, such as HTTP 500. A bad
  * message must go to the dead letters so that it does not block its key, while a bad server must not cost any message.
  *
- * A message is blamed only if other messages of its forward are delivered while it keeps failing. A forward, or route,
- * is an item of the bridge file that sends events to one destination, such as a table. A pass is one delivery.
- * `SendWindow` reports every delivery, and each failure that it has narrowed down to one message.
+ * A message is blamed only if other messages of its forward are delivered while it keeps failing. `SendWindow` reports
+ * every delivery, and each failure that it has narrowed down to one message.
  */
 export class Blame {
   readonly #routes = new Map<number | undefined, RouteRecord>();
@@ -164,6 +170,10 @@ export class Blame {
   }
 }
 
+/**
+ * Counts a failure without evidence against the message. Blames the server after too many, or if the message has failed
+ * again and no other message is left to try.
+ */
 function countAgainstServer(route: RouteRecord, suspicion: Suspicion, hasOthers: boolean): Verdict {
   route.failures += 1;
   if (suspicion.failures === 1) route.newFailures += 1;

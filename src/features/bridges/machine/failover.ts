@@ -34,6 +34,7 @@ interface Server {
   isTried: boolean;
   /** Time of the next probe. Infinite while a probe is running. */
   probeAtMs: number;
+  /** Consecutive successful probes, of which the first was at `goodSinceMs`. */
   goodProbes: number;
   goodSinceMs: number;
 }

@@ -1,7 +1,7 @@
 /**
  * The headers with which bridges mark messages. The via, from and back headers stop a message from circling between
- * bridges and servers forever. The route header records to which route a stored message belongs: a forward, which sends
- * events, or a subscription, which receives them.
+ * bridges and servers forever. The route header records the route to which a stored message belongs. A route is an item
+ * of the bridge file: a forward, which sends events, or a subscription, which receives them.
  */
 import { hashText } from '../../../base/hash.js';
 

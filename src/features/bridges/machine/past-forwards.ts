@@ -34,8 +34,10 @@ export function notePastForwards(
 ): readonly PastForwards[] {
   const retained = past.filter(({ before }) => before > needed);
   const last = retained.at(-1);
+  // No record has been queued since the last stored version.
   if (end <= (last?.before ?? needed)) return retained;
   const forwards = current.map(({ patterns, traits }) => ({ from: patterns.map(({ text }) => text), traits }));
+  // If the forwards are unchanged, extend the last version instead of adding one.
   if (last !== undefined && joinTraits(last.forwards) === joinTraits(forwards)) retained.pop();
   return [...retained, { before: end, forwards }].slice(0, editsMax);
 }

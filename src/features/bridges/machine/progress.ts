@@ -14,6 +14,7 @@ export type Span = readonly [first: number, next: number];
 export interface SendProgress extends Pick<BridgeCounters, 'delivered' | 'dropped' | 'repeated'> {
   /** Every record before this sequence is finished, except those in `open`. */
   readonly position: number;
+  /** The ranges before `position` that are not finished. */
   readonly open: readonly Span[];
   /** Records before this sequence count as sent at least once. */
   readonly sent: number;
@@ -32,7 +33,10 @@ export interface Progress extends SendProgress {
   readonly paused: boolean;
   /** The id of the dead-letter stream, and the first of its records that has not been replayed. */
   readonly replay: readonly [stream: string, sequence: number];
-  /** Earlier versions of the forwards. Missing if an earlier release created the progress. */
+  /**
+   * Earlier versions of the bridge's forwards, the items of its file that select events. Missing if an earlier release
+   * created the progress.
+   */
   readonly past?: readonly PastForwards[];
   /** The stored form of the connector's `ConnectorState`. Earlier releases preserve it unchanged. */
   readonly endState?: unknown;

@@ -24,7 +24,10 @@ export interface WindowItem extends BlameItem {
   /** Memory that the item retains in addition to `bytes`, such as its value before the mapping. */
   readonly keptBytes?: number;
   attempts: number;
-  /** Attempts after the first that failed without a witness. They do not count towards the attempt limit. */
+  /**
+   * Attempts after the first that failed while no other message was delivered. The server may have caused them, so they
+   * do not count towards the attempt limit.
+   */
   excused?: number;
   /** Maximum size of a batch with this message. Set when a batch is bisected after an `unclear` failure. */
   batchMax?: number;
@@ -50,8 +53,8 @@ const bytesMax = 64 * 1024 * 1024;
 /** Retry delay of a message that fails while others are delivered. */
 const strikeMs = 250;
 /**
- * Extra backoff doublings for a refused message that waits for a witness. Each attempt may break the connection, and a
- * witness shortens the delay anyway.
+ * Extra backoff doublings for a refused message that is only dropped once another message has been delivered. Each
+ * attempt may break the connection, and such a delivery shortens the delay anyway.
  */
 const refusedDoublings = 4;
 
@@ -81,15 +84,17 @@ export class SendWindow<Item extends WindowItem> {
   readonly #unread: [first: number, next: number][];
   readonly #batchesInFlight = new Set<readonly Item[]>();
   /**
-   * The blocked keys, each with its messages in order and the time of its retry. That time is `Infinity` while the key
-   * waits for an outage to end, and `-Infinity` once it is released. `isSuspect` means that a delivery in the same
-   * forward brings the retry forward.
+   * The blocked keys, each with its held messages in order and the time of its retry. That time is `Infinity` while the
+   * key waits for an outage to end, and `-Infinity` once it is released. With `isSuspect`, the key is retried sooner if
+   * another message of the same forward is delivered.
    */
   readonly #held = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
   /** Contains the first message of each key that is held indefinitely after a `wait` failure. */
   readonly #outages = new Outages<Item>();
   readonly #blame = new Blame();
-  /** The error of the last `server` verdict, until `takeFailoverError` takes it. */
+  /**
+   * The error of the last failure for which `Blame` held the server responsible, until `takeFailoverError` takes it.
+   */
   #failoverError: string | undefined;
   /** The message that has just failed alone. While it is set, the next batch is a witness. */
   #suspect: Item | undefined;
@@ -119,6 +124,7 @@ export class SendWindow<Item extends WindowItem> {
   #sent: number;
 
   constructor(rules: SendRules, stored: SendProgress) {
+    // With a rate limit, a batch has at most the messages of 100 ms, so that sending is smooth.
     this.#rules = { ...rules, batchMessages: Math.min(rules.batchMessages, Math.ceil(rules.rate / 10)) };
     this.#stored = stored;
     this.#counts = { delivered: stored.delivered, repeated: stored.repeated, dropped: { ...stored.dropped } };
@@ -290,6 +296,7 @@ export class SendWindow<Item extends WindowItem> {
     const inFlight = this.#inFlight.length;
     const waiting = next - this.#position + countSpans(this.#unread) + this.#size - inFlight;
     const { delivered, dropped, repeated } = this.#counts;
+    // Sequences start at 1. `cut` counts the records that were lost when a corrupt log was truncated.
     return { taken: next - 1 + this.#stored.cut, delivered, waiting, inFlight, dropped: { ...dropped }, repeated };
   }
 
@@ -354,6 +361,7 @@ export class SendWindow<Item extends WindowItem> {
     for (let bytes = 0, sizeMax = batchMessages; batch.length < sizeMax; this.#readyAt += 1) {
       const item = this.#ready[this.#readyAt];
       if (item === undefined || (batch.length > 0 && bytes + item.bytes > batchBytes)) break;
+      // A message whose key is blocked joins that key's held messages instead of the batch.
       const held = this.#held.size === 0 ? undefined : this.#held.get(item.key);
       if (held === undefined) sizeMax = Math.min(sizeMax, item.batchMax ?? sizeMax);
       if (batch.length >= sizeMax) break;
@@ -432,6 +440,7 @@ export class SendWindow<Item extends WindowItem> {
     this.#witness = undefined;
     if (verdict === 'message') return [{ item, reason: 'refused', text }];
     if (verdict === 'server') this.#failoverError = text;
+    // `likely` means that other messages are delivered, so this one is probably bad and needs no long backoff.
     const pauseMs = verdict === 'likely' ? strikeMs : retryDelayMs(this.#rules, (item.suspicion?.failures ?? 1) - 1);
     this.#holdUntil(nowMs + pauseMs, item, true);
     return [];

@@ -14,7 +14,10 @@ export const mqttConnector: BridgeEnd = { configure };
 
 /** Session expiry of a probe in MQTT 5, in case the probe never removes its session. */
 const probeSessionSeconds = 60;
-/** Consecutive lost links after which `endSession` stops testing. A single loss during a test may be a coincidence. */
+/**
+ * `endSession` first tests whether two servers are one cluster. It stops doing so after the active connection was lost
+ * during this many consecutive tests. A single loss may be a coincidence.
+ */
 const lostLinksMax = 2;
 
 function configure(plan: BridgePlan): BridgeConnector {
@@ -85,9 +88,10 @@ class MqttClient {
     const [ownId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
     if (this.#partOf(context).lostLinks >= lostLinksMax) return false;
     const isShared = await this.#shareSessions(left, active, context);
-    // If a session was present, leave it alone. It may be the active one, because some servers use the user name as the
-    // client id.
+    // Remove the probe session on `active`, unless the test found one there. That may be the bridge's active session,
+    // because some servers use the user name as the client id.
     if (!isShared) await this.#connectAndClose(active, context, probeId, 'end');
+    // If `left` has not kept the probe session, it keeps no sessions at all, and there is nothing to remove.
     const keepsSessions = !isShared && (await this.#connectAndClose(left, context, probeId, 'keep'));
     await this.#connectAndClose(left, context, probeId, 'end');
     if (!keepsSessions) return false;

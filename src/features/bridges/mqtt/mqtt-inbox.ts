@@ -64,12 +64,15 @@ export class MqttInbox {
     for (const arrival of this.#arrivals) this.#clearOutdatedRetain(arrival);
   }
 
-  /** Returns the filters for SUBSCRIBE. The parts of a split bridge share each subscription under the name `group`. */
+  /**
+   * Returns the filters for SUBSCRIBE. If the bridge has several parallel connections, they use shared subscriptions
+   * under the name `group`.
+   */
   filters(group: string | undefined): readonly SubscribeFilter[] {
     // MQTT forbids No Local in a shared subscription.
     return this.#subscriptions.map((given) => {
       // A message whose retain flag was cleared may have been newer than ours. Only the server knows, so request its
-      // retained messages again.
+      // retained messages again: Retain Handling 0 sends them on every SUBSCRIBE, and 1 only for a new subscription.
       const item =
         this.#hasClearedRetain && given.retainHandling === 1 ? { ...given, retainHandling: 0 as const } : given;
       if (parseFilter(item.filter)?.group !== undefined) return { ...item, noLocal: false };

@@ -26,6 +26,7 @@ const errorCodes = {
   closed: 'link-lost',
   protocol: 'protocol',
 } as const;
+/** Number of unacknowledged messages above which reads from the socket are batched. */
 const busyInFlight = 256;
 /** Default size of a client's message queue in mosquitto and EMQX. */
 const defaultServerQueueSize = 1000;
@@ -67,6 +68,7 @@ export class MqttLink implements BridgeLink {
     this.#parts = parts;
     this.#outbox = new MqttOutbox(settings, history);
     this.#inbox = new MqttInbox(settings);
+    // A bridge without subscriptions may still get messages from an old session. They are acknowledged and dropped.
     if (settings.subscriptions.length === 0) this.#deliver = () => Promise.resolve();
     const limits = { ...settings, login, answerMs: context.connectTimeoutMs };
     this.#client = new ClientConnection(context.clock, connection, limits, this.#owner());
@@ -126,6 +128,7 @@ export class MqttLink implements BridgeLink {
     const { context, login } = this.#parts;
     const log = new LimitedLog(context.logger, context.clock);
     return {
+      // Called after the client has processed an event of the socket, such as a read of `readBytes`.
       proceed: (readBytes) => {
         if (!this.#isDelivering && this.#inbox.hasMessages) void this.#deliverAll();
         this.#run();
@@ -185,6 +188,10 @@ export class MqttLink implements BridgeLink {
     );
   }
 
+  /**
+   * Advances the link: reports it as open once the server has responded, publishes what fits, and writes to the socket.
+   * Reading pauses while the inbox is full.
+   */
   #run(): void {
     if (this.#error !== undefined) return;
     const { clock } = this.#parts.context;

@@ -37,6 +37,7 @@ interface Batch {
   readonly confirmed: BridgeMessage[];
   readonly failures: BridgeFailure[];
   readonly done: Pending<readonly BridgeFailure[]>;
+  /** Number of `messages` that `fill` has handled. */
   sent: number;
 }
 
@@ -96,6 +97,7 @@ export class MqttOutbox {
       for (let message = batch.messages[batch.sent]; message !== undefined; message = batch.messages[batch.sent]) {
         const closedAt = history.closers.get(message);
         const goesAlone = history.singles > 0 || closedAt !== undefined;
+        // A message is only alone if no other one is unacknowledged.
         if (machine.capacity <= 0 || (goesAlone && machine.oldest !== undefined)) return;
         const entry = { batch, index: batch.sent, message };
         batch.sent += 1;
@@ -112,6 +114,7 @@ export class MqttOutbox {
   }
 
   onAcknowledgement(entry: BatchEntry, code: number): void {
+    // MQTT reason codes from 0x80 on are errors.
     if (code >= 0x80) this.#refuse(entry, verdicts.get(code) ?? retryWithWitness, describeServerCode(code));
     else {
       this.#history.passes += 1;
@@ -157,6 +160,7 @@ export class MqttOutbox {
       qos: flags?.qos ?? 1,
       retain: isRetained(this.#settings, message),
       properties,
+      // One more user property, which is kept out of the cached `properties` because it differs for each message.
       mark: [idHeader, id],
     };
   }

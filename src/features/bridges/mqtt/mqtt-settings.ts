@@ -107,6 +107,7 @@ function toWill(will: NonNullable<Given['will']>, settings: BridgeSettings): Wil
   return { topic, payload: textToBytes(payload), qos, retain, properties: { willDelay: toSeconds(willDelayInterval) } };
 }
 
+/** QoS 2 is treated as 1. In NanoMQ's notation, `retain: 2` means that each message keeps its own flag. */
 function toFlags({ qos, retain }: Resolved<typeof mqttRouteFields>): RouteFlags {
   return { qos: qos === 0 ? 0 : 1, retain: retain === 2 ? undefined : retain };
 }

@@ -9,5 +9,6 @@ const setting = 'insert_deduplication_token';
 export const clickHouseToken = {
   setting,
   findSql: `SELECT name FROM system.settings WHERE name = '${setting}'`,
+  // Creates a random token, for an insert that must not be skipped as a duplicate.
   draw: (): string => randomUUID(),
 } as const;

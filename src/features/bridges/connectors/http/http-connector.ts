@@ -48,11 +48,13 @@ const compress = promisify(gzip);
 /**
  * The bridge connector that posts batches to a webhook or to the HTTP interface of a database.
  *
- * The `HttpFormat` turns a batch into one request body. If the server rejects the request because of its content,
- * `Outcome` bisects the batch to find the bad messages. Other errors fail the link, so the bridge retries or fails
- * over. A rejection is only trusted if the server has accepted something in both this batch and the previous one.
- * Otherwise the failure gets `needsWitness`: the bridge then gives up on the message only after another message of the
- * same forward has succeeded.
+ * The `HttpFormat` turns a batch into one request body. If the server rejects the request because of its content (a
+ * `Refusal`), `Outcome` bisects the batch to find the bad messages. Other errors fail the connection, so the bridge
+ * retries or fails over.
+ *
+ * A broken server may reject everything, so a rejection is only trusted if the server has accepted something in both
+ * this batch and the previous one. Otherwise the failure gets `needsWitness`: the bridge then drops the message only
+ * after another message from the same item of `forwards` has succeeded.
  */
 export const httpConnector: BridgeEnd = {
   configure(plan) {
@@ -116,6 +118,7 @@ function openClient({ cancel }: BridgeContext): HttpClient {
 async function readEndpoint(settings: HttpSettings, server: BridgeServer): Promise<Endpoint> {
   const { tls } = server;
   const address = firstHost(server, tls === undefined ? 80 : 443);
+  // `false` disables the proxy. Without the field, the environment variables decide.
   const given = settings.proxy === false ? false : await settings.proxy?.();
   if (given === false) return { ...address, tls, proxy: false };
   const proxy = given === undefined ? findProxy(address, tls !== undefined, process.env) : urlToProxy(given, 'proxy');
@@ -205,6 +208,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     });
     if (response.status >= 300) {
       const refusal = toRefusal(response, context.clock.wallMs());
+      // After a type conflict, the format may learn the server's type. The items are then encoded and posted again.
       const conflict = round < roundsMax ? format.learn?.(response.text) : undefined;
       if (conflict === undefined) return refusal;
       const adapted: Item<string>[] = [];
@@ -218,6 +222,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       context.onRepeated?.(adapted.length);
       return post(adapted, outcome, round + 1);
     }
+    // Some servers report the failures of single messages in a successful response.
     for (const [at, refusal] of format.readResults?.(response.text, items.length).entries() ?? []) {
       if (refusal !== undefined) outcome.fail(items.slice(at, at + 1), refusal);
     }

@@ -52,6 +52,7 @@ export function readBulkItem(item: unknown): Refusal | undefined {
   const created = readField(item, 'create');
   const result = created ?? readField(item, 'index');
   const status = Number(readField(result, 'status'));
+  // A conflict on `create` means that an earlier attempt has already stored the document.
   if (status < 300 || (status === 409 && created !== undefined)) return undefined;
   const error = readField(result, 'error');
   const reason = `status ${status}: ${toJson(error).slice(0, 300)}`;

@@ -45,9 +45,10 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
     const { tags = {}, time, integers, paths } = take(forward, influxFields);
     return { tags: Object.entries(tags), time, paths, integers: new Set(integers) };
   });
-  // Precisions below milliseconds are sent as nanoseconds, which every version reads by default. Versions 1 and 2 have
-  // different names for microseconds, and version 1 treats an unknown name as nanoseconds. The default timestamp needs
-  // nanoseconds too, because its last digits keep two points apart.
+  // The `precision` of the URL is only kept if it is milliseconds or seconds, and all forwards give their own time.
+  // Otherwise times are sent as nanoseconds, which every version reads by default. Microseconds are unsafe, because
+  // versions 1 and 2 have different names for them, and version 1 treats an unknown name as nanoseconds. The default
+  // timestamp needs nanoseconds too, because its last digits keep two points apart.
   const hasOwnTimes = routes.every(({ time }) => time !== undefined);
   const keepsPrecision = (query: URLSearchParams): boolean => hasOwnTimes && unitOf(query) >= 1_000_000n;
   // Field types that the server has reported in type conflicts, by measurement and field.
@@ -122,12 +123,13 @@ function* writeFields(
  */
 function adaptField([name, value]: Field, text: string, type: string, given: readonly Field[]): string | undefined {
   if (type === typeOf(text)) return text;
+  // Messages carry integers above 2^53 as strings. In a float field, write such a string as a number.
   if (type === 'float' && typeof value === 'string' && isLongInteger(value)) return value;
   // A nested path can be omitted, because its value is still in the JSON of its parent object.
   return given.some(([own]) => own === name) ? text : undefined;
 }
 
-/** The other parameters stay as they were typed. */
+/** Removes the query parameter `precision`, without changing the encoding of the others. */
 function withoutPrecision(path: string): string {
   const start = path.indexOf('?') + 1;
   if (start === 0) return path;

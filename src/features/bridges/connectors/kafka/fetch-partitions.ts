@@ -52,6 +52,9 @@ export async function fetchPartitions(
   throw new ClusterError('unavailable', `${describeCode(kafka, errorCode).reason} (${topic}, partition ${partition})`);
 }
 
+/**
+ * The `false` arguments of the library's writer and reader select the non-compact encoding of this protocol version.
+ */
 function writeRequest(writer: Writer, positions: readonly Position[], waitMs: number): Writer {
   const [replica, bytesMin, session, sessionEpoch, leaderEpoch] = [none, 1, 0, none, none];
   writer.appendInt32(replica).appendInt32(waitMs).appendInt32(bytesMin).appendInt32(fetchBytesMax);
@@ -67,6 +70,8 @@ function writeRequest(writer: Writer, positions: readonly Position[], waitMs: nu
 
 function readResponse(kafka: Kafka, reader: Reader): FetchedPartition[] {
   const list = <Item>(read: () => Item): Item[] => reader.readArray(read, false, false);
+  // Sizes of the skipped fields: the throttle time, the session id, three offsets (high watermark, last stable and log
+  // start), and the preferred read replica.
   const [throttleBytes, sessionBytes, marksBytes, replicaBytes] = [4, 4, 24, 4];
   const code = reader.skip(throttleBytes).readInt16();
   if (code !== 0) throw new ClusterError('unavailable', describeCode(kafka, code).reason);

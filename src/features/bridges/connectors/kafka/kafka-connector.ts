@@ -82,6 +82,7 @@ function readWriter(given: Given, { settings, forwards }: BridgePlan, kafka: Kaf
     partitioner,
     partitions: forwards.map((forward) => {
       const topic = requireString(forward, 'remoteTopic', topicHint);
+      // A topic with `{` is a template, whose results are checked for each message.
       if (!topic.includes('{') && !isKafkaTopic(topic)) throw forward.fault('remoteTopic', topicHint);
       return take(forward, kafkaForwardFields).partition;
     }),

@@ -109,6 +109,7 @@ export class KafkaReader {
         await this.#loadPositions();
         continue;
       }
+      // -1 stands for a partition without a leader, for which `#fetch` throws.
       const byLeader = groupBy(
         this.#positions,
         ({ topic, partition }) => topics.get(topic)?.partitions[partition]?.leader ?? -1,
@@ -127,6 +128,7 @@ export class KafkaReader {
         }),
       );
       const served = new Set(moved.flat());
+      // Commit what was delivered before reporting a batch that could not be read.
       await this.#commit([...served]);
       const readError = errors.find((one) => one !== undefined);
       if (readError !== undefined) throw readError;
@@ -193,6 +195,7 @@ export class KafkaReader {
     deliver: Deliver,
   ): Promise<ClusterError | undefined> {
     const { topic, partition } = position;
+    // The indexes of the bridge's subscriptions to this topic. Each of them gets every record.
     const routes = this.#settings.topics.flatMap((name, route) => (name === topic ? [route] : []));
     const reading = new PartitionReading(this.#client.kafka, response, position.offset, this.#settings.decodedBytesMax);
     for await (const records of reading.chunks()) {

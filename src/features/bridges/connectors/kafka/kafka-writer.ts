@@ -24,7 +24,7 @@ export interface WriterSettings {
   readonly idempotent: boolean;
   readonly createsTopics: boolean;
   readonly partitioner: 'murmur2' | 'crc32' | 'round-robin';
-  /** The field `partition` of each forward. */
+  /** For each item of the bridge's `forwards`, the expression that chooses the partition, if it has one. */
   readonly partitions: readonly (EventFunction<unknown> | undefined)[];
 }
 
@@ -45,8 +45,8 @@ interface Request extends Group, PartitionBatch {
 
 /**
  * Errors that Kafka returns before it stores anything, and that are caused by records or by the settings of one topic.
- * `unclear` means that either a message or the server may be the cause. With `needsWitness`, the bridge only gives up
- * on a message if others of its forward succeed.
+ * `unclear` means that either a message or the server may be the cause. With `needsWitness`, the bridge only drops a
+ * message if others from the same item of `forwards` succeed, which shows that the server works.
  */
 const refusalKinds = new Map<unknown, Omit<Refusal, 'reason'>>([
   ['MESSAGE_TOO_LARGE', { kind: 'too-large' }],
@@ -255,12 +255,14 @@ export class KafkaWriter {
         );
         continue;
       }
+      // `isPassing` is true if Kafka marks the error as retriable.
       const { id, reason, isPassing } = describeCode(this.#client.kafka, codes[at] ?? -1);
       const known = refusalKinds.get(id);
       const isLinkError = known === undefined && (isPassing || producerError.test(id));
       // An earlier attempt may have been stored, so its sequence numbers must not be reused for other records.
       if (isLinkError || !isFirst) failure = reason;
       else request.result = { kind: 'unclear', ...known, reason };
+      // After an unknown error, the batch may have been stored all the same.
       if (known === undefined && request.result !== undefined) this.#needsNewIdentity = true;
     }
     if (failure !== undefined) throw new ClusterError('unavailable', failure);

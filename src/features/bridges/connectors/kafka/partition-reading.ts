@@ -74,6 +74,7 @@ function createCommitFilter({ aborted }: FetchedPartition): (batch: FetchedBatch
       aborting.add(next.producerId);
       ahead.pop();
     }
+    // A control batch ends its producer's transaction, so later batches of that producer count again.
     if (!isControl) return !isTransactional || !aborting.has(producerId);
     aborting.delete(producerId);
     return false;

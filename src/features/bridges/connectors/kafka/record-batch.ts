@@ -108,6 +108,7 @@ function writeString(writer: ByteWriter, text: string): void {
       bits |= code;
       buffer[start + 1 + at] = code;
     }
+    // If the string is not ASCII, the reserved bytes are not committed, and it is written again below.
     if (bits < 0x80) {
       writer.close(start + 1 + text.length);
       return;

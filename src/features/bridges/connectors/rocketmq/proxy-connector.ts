@@ -10,8 +10,9 @@ import { rocketmqFields, rocketmqForwardFields } from '../options.js';
 const ok = 20_000;
 const unauthorized = 40_100;
 /**
- * Status codes that apply to one message or topic. A broker also returns its internal error code for a message above
- * its own size limit.
+ * Status codes that apply to one message or topic, with the kind of failure. A broker also returns its internal error
+ * code (50001) for a message above its own size limit. That code is therefore `unclear`: either the message or the
+ * server may be the cause.
  */
 const refusalKinds = new Map<number, Refusal['kind']>([
   // An invalid topic, tag, key, group, property or type, or an empty body.
@@ -21,7 +22,8 @@ const refusalKinds = new Map<number, Refusal['kind']>([
 ]);
 /**
  * Status codes for an invalid topic, and for a topic type that does not accept such messages. They can apply to all
- * messages of a forward, so they set `needsWitness`: the bridge only gives up on a message if others succeed.
+ * messages for a topic, so they set `needsWitness`: the bridge only drops a message if others from the same item of
+ * `forwards` succeed.
  */
 const topicCodes: ReadonlySet<number> = new Set([40_002, 40_014]);
 const topicNotFound = 40_402;
@@ -36,8 +38,8 @@ export const proxyConnector: BridgeEnd = {
     requireOneHost(plan);
     const { namespace = '' } = take(plan.settings, rocketmqFields);
     const routes = plan.forwards.map((forward) => {
-      // While a broker is down, its topics are "not found". Only with fixed topic names is it certain that the bridge
-      // should then wait.
+      // While a broker is down, its topics are "not found", and the bridge must wait. With computed topic names, it
+      // could not tell that from a message with a wrong topic, so the name must be fixed.
       const hint = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
       const topic = requireString(forward, 'remoteTopic', hint);
       if (!/^[\w%|-]{1,127}$/.test(topic)) throw forward.fault('remoteTopic', hint);
@@ -54,6 +56,7 @@ export const proxyConnector: BridgeEnd = {
         const sendKeys = async (keys: Iterable<Item<string>[]>, outcome: Outcome): Promise<void> => {
           for (const items of keys) {
             for (const item of items) {
+              // An earlier message of this key will be retried, and this one must not overtake it.
               if (outcome.isBlocked(item)) continue;
               const status = await proxy.send(item.message, {
                 tag: item.data,

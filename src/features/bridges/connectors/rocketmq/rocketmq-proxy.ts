@@ -63,6 +63,7 @@ export class RocketmqProxy {
   ): Promise<RocketmqStatus> {
     const { Message, SystemProperties, MessageType, Encoding } = this.#libraries.definitions;
     const { SendMessageRequest, SendMessageResponse } = this.#libraries.services;
+    // The proxy does not accept a blank key.
     const key = message.key.trim() === '' ? '-' : message.key;
     const system = new SystemProperties()
       .setMessageId(toMessageId(message.id))

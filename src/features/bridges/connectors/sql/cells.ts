@@ -91,6 +91,7 @@ export function cellToValue(cell: unknown, type: ColumnType | undefined): unknow
 
 /** Returns an upper bound for the size of a cell in a statement. */
 export function escapedBytesMax(cell: Cell): number {
+  // Escaping can double each byte, and 32 bytes cover quotes, separators and any number.
   if (typeof cell === 'string' || isBytes(cell)) return 32 + 2 * Buffer.byteLength(cell);
   return typeof cell === 'object' && cell !== null
     ? cell.reduce<number>((sum, item) => sum + escapedBytesMax(item), 32)
@@ -117,6 +118,7 @@ function toPlainCell(value: unknown, kind: ColumnKind | undefined, dialect: Dial
  */
 function toTimeCell(value: unknown, { digits = 3, isDay }: ColumnType, dialect: Dialect): string {
   const { ms, ns, offsetMs = 0 } = readTime(value);
+  // A date column gets the calendar day in the zone that the value was written in.
   if (isDay === true) return dialect.time(ms + offsetMs);
   return dialect.time(
     ms,

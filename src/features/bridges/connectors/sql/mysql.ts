@@ -9,6 +9,7 @@ import { databasePorts, loadMysqlDriver } from '../../../../io/sql/sql-drivers.j
 const dateType = 10;
 /** TIMESTAMP, DATE and DATETIME. */
 const timeTypes = new Set([7, dateType, 12]);
+/** The protocol's type codes for DECIMAL, the integer types, FLOAT and DOUBLE. */
 const numberTypes = new Set([0, 1, 2, 3, 4, 5, 8, 9, 246]);
 const jsonType = 245;
 const binaryCharacterSet = 63;
@@ -55,7 +56,8 @@ export async function loadMysql(): Promise<Dialect> {
     // INSERT IGNORE would also hide invalid values.
     onConflict({ columns, keys, time }) {
       if (keys.length === 0) return `ON DUPLICATE KEY UPDATE ${columns[0]} = ${columns[0]}`;
-      // Later assignments see the updated time column. The condition has the same result with that value.
+      // MySQL assigns the columns in order, so later assignments see the updated time column. That is harmless: once
+      // the time has been replaced, the condition is still true.
       const replaces = time?.order.toSql(`VALUES(${time.column})`, time.column);
       const changes = columns.map((column) =>
         replaces === undefined
@@ -69,6 +71,8 @@ export async function loadMysql(): Promise<Dialect> {
     epochMs: (column) => `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', ${column}) DIV 1000`,
     findRefusal(error) {
       const state = String(readField(error, 'sqlState'));
+      // 22001 is a string that is too long. The classes 22 and 23 are invalid data and constraint violations, and 45000
+      // is an exception from a trigger.
       if (state === '22001') return 'too-large';
       const errno = readField(error, 'errno');
       if (/^(?:2[23]...|45000)$/.test(state) || valueErrors.has(errno)) return 'refused';
@@ -102,6 +106,7 @@ async function create(query: Database['query'], { table, types, key, index }: Ta
   const sql = 'SELECT collation_name FROM information_schema.collations WHERE collation_name IN (?, ?)';
   const known = new Set((await query(sql, exactCollations)).rows.flat());
   const collation = exactCollations.find((name) => known.has(name)) ?? 'utf8mb4_bin';
+  // MySQL cannot index a long text or blob in full, so indexed ones get a limited length.
   const short = [...new Set([...key, ...index])].filter((name) => ['text', 'bytes'].includes(types.get(name) ?? ''));
   const length = Math.min(255, Math.floor(indexCharactersMax / short.length));
   const parts = Array.from(types, ([name, type]) => {

@@ -74,6 +74,7 @@ export async function loadPostgresql(): Promise<Dialect> {
     epochMs: (column) => `FLOOR(EXTRACT(EPOCH FROM ${column}) * 1000)`,
     findRefusal(error, columns) {
       const state = String(readField(error, 'code'));
+      // A string that is too long, or a value above a limit of the server, such as the size of an index entry.
       if (state === '22001' || state === '54000') return 'too-large';
       // A new NOT NULL column or a missing partition may reject every row.
       const column = readField(error, 'column');
@@ -97,6 +98,7 @@ const itemTypeSql = `SELECT COALESCE(NULLIF(item.typbasetype, 0), item.oid) AS i
  * catalog is queried, once per type.
  */
 function createTypeReader(client: PostgresqlClient): (type: number, modifier: number) => Promise<ColumnType> {
+  // The item type of each known OID, or `undefined` if it is not an array.
   const items = new Map<number, unknown>(Array.from(kinds.keys(), (type) => [type, undefined]));
   return async (type, modifier) => {
     if (!items.has(type)) items.set(type, readField((await client.query(`${itemTypeSql} ${type}`)).rows[0], 'item'));

@@ -11,12 +11,13 @@ interface FailureStreak {
 }
 
 /**
- * Decides whether an SQL bridge gives up immediately on the messages that the database rejects, and moves them to the
- * dead letters. A database reports the same error for one bad value as for a new constraint that no row meets.
+ * Decides whether an SQL bridge immediately moves the messages that the database rejects to the dead letters. A
+ * database reports the same error for one bad value as for a new constraint that no row meets.
  *
  * A single device with a bad value must not wait for another message to succeed, which may never happen. But if several
- * messages fail and none succeeds, they stay in the queue until one does (`needsWitness`). This is counted separately
- * for each forward, the item of the bridge file that writes one table. `route` is its index.
+ * messages fail and none succeeds, the table may be the cause. Their failures then get `needsWitness`, which keeps them
+ * in the queue until another message succeeds. This is counted separately for each forward, the item of the bridge file
+ * that writes one table. `route` is its index, and a message's `key` is usually its device.
  */
 export class RefusedKeys {
   readonly #streaks = new Map<number, FailureStreak>();

@@ -15,6 +15,7 @@ export async function serverToLogin(
   logger: Logger | undefined,
 ): Promise<DatabaseLogin> {
   const [path = '', query] = server.path.split('?');
+  // If the bridge configures TLS, `{}` makes TLS the default for the URL's parameters too.
   const read = readDatabaseParameters(new URLSearchParams(query), server.tls && {});
   if (read.unused.length > 0) logger?.warn(unusedWarning, { parameters: read.unused.join(', ') });
   return {

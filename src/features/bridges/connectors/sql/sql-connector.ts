@@ -92,6 +92,7 @@ async function open(
     const database = await connecting;
     const tables = mappings.map((mapping) => new SqlTable(mapping, database, dialect));
     for (const table of tables) {
+      // If the bridge times out now, its error includes this description.
       context.onWait?.(describeWait(table));
       if (await table.createIfMissing()) {
         context.logger?.info('a bridge has created its table', { table: table.mapping.table });

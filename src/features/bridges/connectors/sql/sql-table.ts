@@ -64,7 +64,7 @@ export class SqlTable {
       await this.#database.create(plan);
       return true;
     } catch (error) {
-      // Another part of the bridge may have been faster.
+      // Another of the bridge's parallel connections may have created the table meanwhile.
       if (await this.exists()) return false;
       throw new ClusterError('unavailable', `cannot create the table ${plan.table}: ${errorText(error)}`, {
         cause: error,
@@ -91,7 +91,8 @@ export class SqlTable {
     for (const values of this.mapping.toRows(message)) {
       const row: Cell[] = [];
       for (const [at, value] of values.entries()) {
-        // With `each`, all rows have the same values in the other columns, and share their memory.
+        // With the field `each`, a message becomes many rows that repeat the values of most columns. Reuse the cell of
+        // the previous row, so that they share its memory.
         let cell = Object.is(value, before[at]) ? cells.at(-1)?.[at] : undefined;
         cell ??= isLongJson(value)
           ? yield* toLongCell(value, types[at], { dialect, isFull })
@@ -233,6 +234,10 @@ export class SqlTable {
   }
 }
 
+/**
+ * Converts the rows of one millisecond to reports, each a list of properties. With `pairs`, each row is one property of
+ * a single report. Otherwise each row is a report.
+ */
 function toReports({ layout, values }: HistoryColumns, rows: readonly unknown[][]): [string, unknown][][] {
   if (layout === 'pairs') return [rows.map(([name, value]) => [String(name), value])];
   if (layout === 'columns') return rows.map((row) => values.map((name, at) => [name, row[at]]));

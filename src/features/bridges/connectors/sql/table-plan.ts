@@ -19,7 +19,10 @@ export interface TablePlan {
   readonly time: string | undefined;
 }
 
-/** Plans the table for a forward with `createTable`. `time` is the column with the time of a row. */
+/**
+ * Plans the table for an item of an SQL bridge's `forwards`, if it has `createTable`. `time` is the column with the
+ * time of a row.
+ */
 export function findTablePlan(
   forward: BridgeSettings,
   given: RowFields,
@@ -37,7 +40,8 @@ export function findTablePlan(
     }
     types.set(name, type);
   }
-  // The key includes the id. Otherwise two reports in one millisecond would count as duplicates.
+  // Without `upsert`, the key only serves to drop a message that is sent twice. It includes the message id, because
+  // otherwise two reports in one millisecond would count as duplicates.
   const byId = idColumn === undefined ? [] : [history?.device, time, idColumn, each?.name];
   const key = [...new Set(upsert.length > 0 ? upsert : byId)].filter((name) => name !== undefined);
   const index = history === undefined || key[0] === history.device ? [] : [history.device, history.time];

@@ -56,9 +56,11 @@ async function connect(
 ): Promise<BridgeLink> {
   const nameServers = new NameServers(server, context);
   const pool = new ConnectionPool(server, context);
+  // The id is unique for each cluster (`origin`) and for each of the bridge's parallel queues (`part`).
   const clientId = `scalebus@${settings.name}#${context.origin ?? ''}#${context.part}`;
   const parts = { context, pool, nameServers, clientId };
-  // Forwards to one topic share its requests, so a key keeps its order across them.
+  // A forward is an item of the bridge file that selects events to send. Forwards to one topic share its brokers and
+  // requests, so a key keeps its order across them.
   const byTopic = new Map<string, WriteTargets>();
   const routes = settings.forwards.map((forward) => {
     const targets = byTopic.get(forward.topic) ?? new WriteTargets(forward, parts, seenOf(forward.topic));
@@ -133,6 +135,7 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
     }),
     subscriptions: subscriptions.map((item) => {
       const { tags } = take(item, rocketmqSubscriptionFields);
+      // A tag must not be empty or `*`, have spaces at its ends, or contain `|`, because tags are joined into a filter.
       if (tags?.length === 0 || tags?.some((tag) => /^$|^\*$|^\s|\s$|\|/.test(tag)) === true) {
         throw item.fault('tags', 'give a list of tags, such as [paid, sent], or remove this field to get all');
       }

@@ -110,6 +110,7 @@ export class ClassicWriter {
   async #watch(): Promise<void> {
     const { clock } = this.#parts.context;
     let checkedMs = clock.now();
+    // `waitFor` resolves with true when the writer is closed, and with false after the interval.
     while (!(await waitFor(clock, checkAfterErrorMs, (end) => this.#closed.listen(end)))) {
       if (clock.now() - checkedMs < checkIntervalMs && this.#topics.every(({ errors }) => errors.length === 0)) {
         continue;
@@ -168,8 +169,8 @@ export class ClassicWriter {
   async #sendToQueue(destination: Destination, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
     for (const some of splitIntoRequests(items)) {
       const { state } = destination.target;
-      // After a request has hung, `outcome.send` would find the batch late and use up an attempt, so fail with `wait`
-      // here.
+      // Check here that the broker is not down. After a request has hung, `outcome.send` would see that the batch is
+      // past its deadline and fail the items with `retry`, which uses up an attempt. `wait` does not.
       if (state instanceof ClusterError) outcome.fail(some, toWait(destination, state.message));
       else await outcome.send(some, (tried) => this.#attempt(destination, tried));
     }
@@ -243,7 +244,8 @@ function classifyResponse({ targets, target }: Destination, count: number, respo
   // For a batch above its size limit, a broker returns its internal error code.
   if (/size exceeded|length limit/.test(remark)) return { kind: 'too-large', reason };
   if (count > 1 || targets.count === 1) return { kind: 'unclear', reason };
-  // Success at other brokers does not show that this one works.
+  // A single message was rejected. If this broker has stored nothing since its last such rejection, suspect the broker
+  // and let the message wait. Success at other brokers does not show that this one works.
   if (!target.hasStored) return toWait({ targets, target }, reason);
   target.hasStored = false;
   return { kind: 'unclear', reason };
@@ -259,6 +261,7 @@ function toWait({ targets, target }: Pick<Destination, 'targets' | 'target'>, me
 
 function splitIntoRequests(items: readonly Item<Outgoing>[]): Item<Outgoing>[][] {
   const all: Item<Outgoing>[][] = [];
+  // `Infinity` makes the first item start a request.
   let bytes = Infinity;
   for (const item of items) {
     bytes += sizeOf(item.data);

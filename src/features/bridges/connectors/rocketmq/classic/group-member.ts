@@ -204,7 +204,10 @@ export class GroupMember {
     return results;
   }
 
-  /** Drops the state of a failed broker. Its locks are no longer certain, and a new connection is not a member. */
+  /**
+   * Drops the state of a failed broker. The locks that this member had there may have expired, and the broker does not
+   * count a new connection as a member until it gets a heartbeat.
+   */
   #forget(master: Host): void {
     const address = hostToString(master);
     this.#joined.delete(address);
@@ -271,8 +274,8 @@ export class GroupMember {
   async #lock(master: Host, broker: string, share: readonly Queue[]): Promise<void> {
     const isHere = ({ brokerName }: Queue): boolean => brokerName === broker;
     const held = [...this.#readers.values()].filter(({ queue }) => isHere(queue));
-    // A reader that was dropped during its handover still stores its offset and unlocks, so its successor waits for
-    // that.
+    // A reader that was dropped during its handover will still store its offset and unlock its queue. That queue must
+    // not get a new reader until then.
     const taken = new Set([...held, ...this.#leaving.keys()].map(({ queue }) => queueToString(queue)));
     const fresh = share.filter((queue) => isHere(queue) && !taken.has(queueToString(queue)));
     const renewed = held.filter((reader) => !this.#leaving.has(reader) || reader.isDelivering);

@@ -115,6 +115,7 @@ export function readStored(bytes: Uint8Array): Stored[] {
   const all = new ByteReader(bytes);
   const messages: Stored[] = [];
   while (all.remaining > 0) {
+    // Each message begins with its total size, which includes those four bytes.
     const reader = new ByteReader(all.bytes(Math.max(0, all.u32() - 4)));
     const magic = reader.u32();
     // Skip the checksum, the queue id and the application flag.
@@ -178,6 +179,7 @@ function readBatch(bytes: Uint8Array, firstOffset: number): Stored[] {
   const reader = new ByteReader(bytes);
   const messages: Stored[] = [];
   while (reader.remaining > 0) {
+    // Skip the size, the magic number, the checksum and the application flag.
     reader.skip(16);
     const body = reader.bytes(reader.u32());
     const properties = readProperties(reader.bytes(reader.u16()));

@@ -111,6 +111,7 @@ export class QueueReader {
     if (commitOffset !== undefined) requireOk(await this.#request(requestCodes.storeOffset, { commitOffset }));
   }
 
+  /** False if a stop or a reset has made the pull in flight obsolete, so that its response must be ignored. */
   #needsResponse(): boolean {
     return !this.#isStopped && this.#resetOffset === undefined;
   }

@@ -45,6 +45,7 @@ export function readRoute(bytes: Uint8Array): TopicRoute {
   const masters = new Map(
     readList(route, 'brokerDatas').map((broker) => [
       readField(broker, 'brokerName'),
+      // The broker with the id 0 is the master.
       readField(readField(broker, 'brokerAddrs'), '0'),
     ]),
   );
@@ -60,6 +61,7 @@ export function readRoute(bytes: Uint8Array): TopicRoute {
       writeQueues: (permissions & mayWrite) === 0 ? 0 : readCount(queues, 'writeQueueNums'),
     };
   });
+  // The value has the form `broker-a:4;broker-b:4`, with the number of queues after each name.
   const order = readField(route, 'orderTopicConf');
   const orderBrokers = typeof order === 'string' ? order.split(';').flatMap((one) => /^[^:]+/.exec(one) ?? []) : [];
   const queueCount = brokers.reduce((sum, { readQueues }) => sum + readQueues, 0);

@@ -5,7 +5,7 @@ import { jsonRequest, requestCodes, requireOk } from './frames.js';
 import { type NameServers, noTopicError } from './name-servers.js';
 import { type BrokerRoute, brokersMax, chooseBroker, type TopicRoute } from './routes.js';
 
-/** The topic of a forward. */
+/** The topic to which an item of the bridge's `forwards` sends, with its settings. */
 export interface WriteTopic {
   readonly topic: string;
   /** If true, the messages of a key wait while its broker is down. */
@@ -86,6 +86,10 @@ export class WriteTargets {
     );
   }
 
+  /**
+   * Returns the brokers across which keys are distributed. For an ordered topic the list must stay stable while a
+   * broker is down, so without a configured list it has all brokers that were ever seen.
+   */
   #namesOf(route: TopicRoute | undefined): readonly string[] {
     const { topic, brokers, ordered } = this.settings;
     if (brokers !== undefined) return brokers;
