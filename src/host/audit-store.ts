@@ -94,7 +94,8 @@ export class AuditStore {
       for (const [at, one] of entries.entries()) {
         if (one.tenant !== tenant) continue;
         const next = { ...one, tenant: undefined };
-        // Write to disk before updating memory, so that a retry after a failure finds the entry again.
+        // Write to disk before updating memory, so that a retry after a failure finds the entry again. `exempt` writes
+        // are accepted even if the store has reached its size limit.
         this.#state?.write([toChange(this.#toKey(kind, next), next)], 'exempt');
         this.#unwritten.delete(this.#toKey(kind, next));
         entries[at] = next;

@@ -1,12 +1,13 @@
 /**
  * Capability detection. Nodes of different releases can form one cluster, so a feature may have to wait until all nodes
  * support it, or choose a node that does. A node advertises a capability by a tag or method of a service, or in the
- * hello message with which it opens a link to another node. Versions are never compared, because several releases call
- * themselves 0.1.0.
+ * *hello* message with which it opens a link to another node. Versions are never compared, because several releases
+ * call themselves 0.1.0.
  *
- * The list that the caller passes decides which nodes count. A service's instances exclude nodes that do not run it,
- * and nodes whose service table has not arrived. The members include suspects, nodes of `scalebus/core` and nodes
- * without a link. Guests, which connect without joining the cluster, are in neither list.
+ * The caller passes the candidates, usually one of two lists. The instances of a service omit nodes that do not run it,
+ * and nodes whose list of services has not arrived yet. The members of the cluster include nodes that are suspected to
+ * be dead, minimal nodes (`scalebus/core`) and nodes without a link. Guests, which connect without joining the cluster,
+ * are in neither list.
  */
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 

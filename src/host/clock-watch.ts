@@ -25,7 +25,10 @@ export const clockTable = 'clock';
 const machinesMax = 4;
 /** Poll interval while the clock seems correct. */
 const pollIntervalMs = 600_000;
-/** Poll interval while the clock is suspect or a response is missing. Also the timeout of a time request. */
+/**
+ * Poll interval while the clock is suspect or a response is missing. Also the timeout of a time request, and the
+ * smallest change of the uncertainty that is written to disk.
+ */
 const retryMs = 5000;
 const remedy = 'check the time on all machines, and run NTP on them';
 
@@ -41,6 +44,7 @@ export class ClockWatch {
   readonly #parts: WatchParts;
   readonly #clock: Clock;
   readonly #check: ClockCheck;
+  /** Fires the next poll. `set` only ever moves it to an earlier time. */
   readonly #alarm: Alarm;
   #cluster: { readonly links: Links; readonly machine: string } | undefined;
   /**
@@ -62,6 +66,8 @@ export class ClockWatch {
     this.#alarm = new Alarm(this.#clock, () => this.#poll());
     this.#check = new ClockCheck(machine, isTimeFake, () => this.#alarm.set(clock.now()));
     const stored = bytesToTimes(host.storage?.state.table(clockTable).get('times'));
+    // The state of the last run: the system time, the time that the node trusted, the time that it was about to trust,
+    // and for how long that time had already been stable.
     const [wallMs = 0, believedMs = 0, nextMs = 0, servedMs] = stored;
     if (servedMs !== undefined) this.#check.restore({ wallMs, believedMs, nextMs, servedMs });
     clockChecks.set(clock, this.#check);
@@ -141,6 +147,7 @@ export class ClockWatch {
     const { wallMs, believedMs, nextMs, servedMs } = this.#check.savedState;
     const uncertaintyMs = wallMs - believedMs;
     const stored = this.#stored ?? { wallMs: -Infinity, doubtMs: uncertaintyMs };
+    // `probationMs` is one hour.
     const isRecent = Math.abs(wallMs - stored.wallMs) < (uncertaintyMs === 0 ? probationMs : pollIntervalMs);
     if (isRecent && Math.abs(uncertaintyMs - stored.doubtMs) < retryMs && !isLast) return;
     try {
@@ -157,6 +164,8 @@ export class ClockWatch {
    * overnight, does not.
    */
   #findClockError(): ClockError | undefined {
+    // `fault` says why the clock is not trusted. It has `jumped` while the node ran, moved during its `downtime`, been
+    // `outvoted` by most machines, or is `disputed` by half of them. `farJumpMs` is 90 days, and `lagMsMax` one day.
     const { fault } = this.#check;
     if (fault === undefined || fault.aheadMs < 0) return fault;
     if (fault.kind === 'downtime' && fault.aheadMs <= farJumpMs) return undefined;
@@ -191,6 +200,10 @@ function describeClockError({ kind, aheadMs }: ClockError): string {
   return `${distance} ${kind === 'outvoted' ? 'most machines' : 'the last time that the node knew'}`;
 }
 
+/**
+ * Describes the consequences of a wrong clock. `wallMs` is the time that the node uses, which replaces the system time
+ * (`readMachineMs`) if that is off by more than a day. `majorityMs` is the time of most machines.
+ */
 function describeEffects({ kind, aheadMs }: ClockError, clock: Clock): string {
   const wallMs = clock.wallMs();
   if (readMachineMs(clock) - wallMs > lagMsMax) {

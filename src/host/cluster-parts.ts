@@ -19,7 +19,7 @@ export interface ClusterParts {
   /** Without a `keyRing`, gossip is not encrypted. */
   readonly membership: Membership & { readonly keyRing: KeyRing | undefined };
   readonly links: LinkManager;
-  /** Rate limit for wrong secrets, shared by all entry points. */
+  /** Rate limit for logins with a wrong password or key, shared by all entry points. */
   readonly guesses: GuessLimit;
   readonly rpc: RpcManager;
   readonly bus: FeatureBus;
@@ -36,6 +36,6 @@ export interface ClusterParts {
    */
   readonly placementTable: SharedTable;
   readonly zoneOf: ZoneOf;
-  /** Records where the voters of the registry are. */
+  /** Records the addresses of the voters, the nodes that replicate the registry by Raft. */
   readonly registryTable: SharedTable;
 }

@@ -11,6 +11,7 @@ export interface DataKeysDeps {
   readonly secrets: Secrets;
   readonly cipher: Cipher;
   readonly logger: Logger;
+  /** Raises the warnings that `scalebus status` shows. */
   readonly concerns: Pick<NodeHealth, 'raise'>;
 }
 
@@ -92,6 +93,7 @@ export class DataKeys {
    */
   open(sealed: string, place: string): string {
     const key = keyOfSealed(sealed);
+    // The ciphertext follows the 8 characters of the key id and the colon.
     const plain = this.#deps.cipher.open(this.#find(key), base64ToBytes(sealed.slice(9)), textToBytes(place));
     if (plain === undefined) throw new ClusterError('damaged', `the encrypted value of ${place} is damaged`);
     this.choice?.onUsed(key);

@@ -20,7 +20,10 @@ export interface GracePeriod {
   readonly id: string;
   readonly revision: number;
   readonly untilMs: number;
-  /** The retention limits before the commit. If undefined, the data is purged, including that of earlier commits. */
+  /**
+   * The retention limits before the commit. If undefined, the commit *purges* the resource: its data is deleted
+   * immediately, including the data that earlier grace periods retained.
+   */
   readonly limits?: RetentionLimits;
 }
 
@@ -41,6 +44,9 @@ export interface OwnerSource {
   findRollback(id: string): { readonly revision: number; readonly atMs: number; readonly to: number } | undefined;
   /** Returns the periods in which the resource did not exist, oldest first. */
   listAbsences(id: string): readonly Absence[];
+  /**
+   * Resolves when this node has applied the latest commits of the registry, the cluster-wide store of the resources.
+   */
   catchUp(): Promise<unknown>;
 }
 
@@ -105,7 +111,10 @@ export class DataOwners {
     );
   }
 
-  /** True for a deleted resource whose grace period has ended. */
+  /**
+   * True for a deleted resource whose data need no longer be retained: its grace periods have expired, were purged, or
+   * were cancelled by a low disk.
+   */
   isGone(id: string): boolean {
     return (
       !this.exists(id) && (this.source?.gracesOf(id).length ?? 0) > 0 && this.listRetainedRevisions(id).length === 0

@@ -22,7 +22,8 @@ import type { MemoryReading } from '../cluster/access/memory-guard.js';
 export interface NodeEnvironment {
   readonly clock: Clock;
   /**
-   * Like `clock`, but its timers keep the process alive. Used for the deadlines of a guest's calls. Default: `clock`.
+   * Like `clock`, but its timers keep the process alive. Used for the call deadlines of a guest, a program that
+   * connects to a node without joining the cluster. Default: `clock`.
    */
   readonly callClock?: Clock;
   readonly random: Random;
@@ -43,15 +44,15 @@ export interface NodeEnvironment {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /**
-   * Compresses what an edge sends to its hub. Simulations inject one that takes no real time. Default: deflate on other
-   * threads.
+   * Compresses what an edge, a node at a remote site, sends to its central cluster. Simulations inject one that takes
+   * no real time. Default: deflate on other threads.
    */
   readonly compressor?: Compressor;
   /** Opens the node's persistent storage. If undefined, the node has no storage. */
   readonly openStorage?: () => Promise<OpenStorage>;
   /**
-   * Number of slots of the device directory. It must be the same on all nodes and never change. Only simulations set
-   * it, because fewer slots are faster.
+   * Number of slots (groups of keys that move between nodes as a whole) of the device directory. It must be the same on
+   * all nodes and never change. Only simulations set it, because fewer slots are faster.
    */
   readonly deviceSlots?: number;
   /** @internal Like `deviceSlots`, for each type of keyed object that does not set `slots`. */
@@ -87,19 +88,19 @@ export interface NodeEnvironment {
 
 /** The storage of a node, with `close` to release it after the node has stopped. */
 export interface OpenStorage extends NodeStorage {
-  /** Defined only for a data directory. */
+  /** Pauses all writes, for a backup. Defined only for a data directory. */
   readonly pause?: () => DirectoryPause;
   /** True while the disk is low on space. Defined only for a data directory. */
   readonly isLow?: () => boolean;
-  /** Defined only for a data directory. */
+  /** Returns the disk space as of the last poll. Defined only for a data directory. */
   readonly lastSpace?: () => DiskSpace;
-  /** Defined only for a data directory. */
+  /** Reads how many bytes can be written before logs drop or reject records. Defined only for a data directory. */
   readonly readHeadroom?: () => Promise<DiskHeadroom>;
-  /** Defined only for a data directory. */
+  /** Returns how fast the disk syncs. Defined only for a data directory. */
   readonly readSpeed?: () => DiskSpeed;
   /** True if no node has opened this storage before. Set only for a data directory. */
   readonly isNew?: boolean;
-  /** Describes the state that was found to be missing when the storage was opened. */
+  /** Set if stored state was found to be missing when the storage was opened. Describes what is missing. */
   readonly loss?: string | undefined;
   close(): Promise<void>;
 }

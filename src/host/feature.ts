@@ -43,13 +43,13 @@ export interface FeatureHost<Options = unknown> extends HostNode {
   /** Returns the node's singleton with this name, and creates it on first use. See `perNode`. */
   keep<Value>(name: string, create: () => Value): Value;
   /**
-   * Makes a stop wait for a short time until the returned function is called, which must happen only once. Meant for
-   * application work that may never end, such as holding a lock.
+   * Delays a shutdown, for a short time at most, until the returned function is called, which must happen only once.
+   * Meant for application work that may never end, such as holding a lock.
    */
   holdStop(): Unlisten;
   /** Aborted when a stop no longer waits for handlers. Work that needs `holdStop` must not begin afterwards. */
   readonly drained: AbortSignal;
-  /** The node option `drain`, in milliseconds. */
+  /** The node option `drain`: how long a shutdown waits for running handlers, in milliseconds. */
   readonly drainMs: number;
   /**
    * Lets the running handlers finish, and accepts no new work from other nodes. The node keeps running for its own
@@ -113,8 +113,8 @@ export type RunningFeature = object & {
    */
   drain?(): Promise<void>;
   /**
-   * Runs after `drain`, and moves to other nodes what the drained handlers might still have needed. `drainMs` is the
-   * remaining drain time.
+   * Runs after `drain`, and hands over to other nodes the state that had to stay while handlers were running. `drainMs`
+   * is the remaining drain time.
    */
   handOver?(drainMs: number): Promise<void>;
   /** Runs while bus and calls still work. The node waits up to 15 s for it. */
@@ -152,8 +152,8 @@ export interface Feature<Running = RunningFeature, Api = unknown, Options = neve
   readonly operations?: () => Promise<{ readonly operations: readonly Entry[] }>;
   readonly extensions?: readonly Extension<Options>[];
   /**
-   * Runs in `node.start()` before the node waits for the tables of the other nodes, so that they know its services when
-   * the start ends.
+   * Runs in `node.start()` before the node exchanges its replicated tables, such as its list of services, with the
+   * other nodes. They therefore know a service that is registered here by the time the start ends.
    */
   readonly onLinked?: (host: FeatureHost<Options>) => void;
   /** Runs in `node.start()` when the node knows the cluster. If it rejects, the start fails. */

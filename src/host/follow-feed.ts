@@ -53,4 +53,5 @@ export class FollowFeed {
   }
 }
 
+/** Publish options that exclude an event from tracing, so that publishing a span does not create another span. */
 const untraced = { headers: { [traceTopicHeader]: '' } };

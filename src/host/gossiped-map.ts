@@ -40,7 +40,9 @@ interface MapParts<Entry> {
    * the peer is missing.
    */
   readonly isIdle?: () => boolean;
+  /** Called with the entries that have changed the map. */
   onChange(changes: readonly Entry[]): Promise<void> | void;
+  /** Called in each periodic round of anti-entropy. */
   onRound?(): void;
 }
 
@@ -69,12 +71,14 @@ export class GossipedMap<Entry> {
     this.#node = node;
     this.#parts = parts;
     this.#log = new LimitedLog(node.parts.logger, node.parts.clock, parts.warningsPerMinute);
+    // This table accepts writes even when the store is full.
     this.#table = node.parts.storage && createExemptTable(node.parts.storage.state, parts.table);
   }
 
   /** Loads the stored entries. MUST be called before the node responds to its peers. */
   load(): void {
     for (const [key, bytes] of this.#table?.entries() ?? []) {
+      // A stored entry that does not change the map is obsolete, so delete it from disk.
       if (!this.#parts.merge(this.#parts.parse(bytesToText(bytes)))) this.#unstored.set(key, undefined);
     }
     void this.#storeOrWarn();
@@ -140,6 +144,7 @@ export class GossipedMap<Entry> {
   }
 
   #compare(node: string): Promise<void> {
+    // `outsideCalls` keeps the comparison from inheriting the deadline of the call that triggered it.
     return outsideCalls(() => this.#parts.compare(node)).catch((error: unknown) => {
       this.#node.parts.logger.info(this.#parts.logLines.notCompared, { node, error });
     });

@@ -6,6 +6,7 @@ type QueueLength = Omit<Lag, 'oldestMs'>;
 
 /** The time between two calls of `sample`. */
 export const samplePeriodMs = 60_000;
+/** Number of sample periods for which a queue must be non-empty before it counts as growing. */
 const periodsMin = 5;
 
 /**
@@ -25,6 +26,7 @@ export class GrowingBacklogs {
     const [earlier, growing] = [this.#seen, new Set<string>()];
     this.#seen = new Map();
     for (const lag of lags) {
+      // The name of a consumer has the form `CONSUMER of STREAM`, and either part can belong to a tenant.
       if (lag.name.split(' of ').some((name) => findTenant(name) !== undefined)) continue;
       const subject = subjectOf(lag);
       const { recent = [], least = Infinity } = earlier.get(subject) ?? {};
@@ -32,6 +34,7 @@ export class GrowingBacklogs {
         recent: [...recent, lag.waiting].slice(-periodsMin),
         least: Math.min(least, lag.waiting),
       });
+      // `waiting` is the length of the queue. With fewer than `periodsMin` earlier samples, it never counts as growing.
       if (lag.waiting >= (recent.at(-periodsMin) ?? Infinity) && lag.waiting > least) growing.add(subject);
     }
     return growing;

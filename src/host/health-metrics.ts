@@ -2,7 +2,7 @@ import { declareGauge } from '../io/metrics/declared-metric.js';
 
 /** The metrics of the health checks. */
 export const healthMetrics = {
-  /** It has a series for [each check](operations.md#health-checks), and is up to 5 s old. */
+  /** There is one series for [each check](operations.md#health-checks). Its value is up to 5 s old. */
   health: declareGauge<'check'>(
     'scalebus_health',
     '0 if a health check passes, 1 if it has a notice, and 2 if it fails',

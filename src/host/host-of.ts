@@ -1,6 +1,6 @@
 /**
- * Leads from a node's public object to its host: the internal `FeatureHost`, which has the node's options, environment
- * and features.
+ * Gives access to a node's *host* from its public object. The host is the internal `FeatureHost`, which has the node's
+ * options, environment and features.
  */
 import { ClusterError } from '../base/errors.js';
 import type { FeatureHost } from './feature.js';
@@ -21,8 +21,8 @@ export function hostOf({ parts }: Pick<HostNode, 'parts'>): FeatureHost {
 }
 
 /**
- * Returns the view of a node that built-in modules must use, so that their subscriptions do not count as the
- * application's.
+ * Returns the node's host, or the node itself if it has none. Built-in modules must use the result instead of the
+ * public object, so that their subscriptions do not count as the application's.
  */
 export function toBuiltInNode(node: HostNode): HostNode {
   const holder: HostNode['parts'] & { readonly [hostKey]?: FeatureHost } = node.parts;

@@ -13,7 +13,7 @@ import type { NodeStorage } from '../io/storage/api.js';
 
 /**
  * The facilities that a node provides to every feature and module. Applications see them as `node.parts`, so this type
- * and the types reachable from it are frozen.
+ * and the types reachable from it are public API, and must not change incompatibly.
  */
 export interface HostParts {
   readonly clock: Clock;

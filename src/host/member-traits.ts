@@ -5,12 +5,10 @@
 import { traitPrefix } from '../cluster/link/api.js';
 import type { ClusterParts } from './cluster-parts.js';
 
-/**
- * Hello capability of a node with a data directory. Its table rows and services reveal this only later in its start.
- */
+/** Announced by a node with a data directory. Its services would reveal this too, but only later in its start. */
 export const dataDirectoryCapability: string = `${traitPrefix}data-folder`;
 
-/** Hello capability of a node with replication (the option `copies`). */
+/** Announced by a node with replication (the option `copies`). */
 export const replicationCapability: string = `${traitPrefix}copies`;
 
 /** Capability: the node understands calls of keyed objects that carry headers. */
@@ -28,7 +26,7 @@ export const jobStreamsCapability = 'job-streams-1';
  */
 export function findStoringMembers({ membership, links }: Pick<ClusterParts, 'membership' | 'links'>): string[] {
   return membership.members().flatMap(({ name, epoch, status }) => {
-    // With a fixed member list, absent members have epoch 0.
+    // `epoch` identifies one start of a node. With a fixed member list, a member that has not been seen has epoch 0.
     const isLive = epoch > 0 && (status === 'alive' || status === 'suspect');
     if (!isLive || name === membership.self.name) return [];
     return links.findLink(name)?.peer.capabilities.has(dataDirectoryCapability) === false ? [] : [name];

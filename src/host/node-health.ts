@@ -136,6 +136,7 @@ export class NodeHealth {
       .map((warning) => toRaised(warning, this.#foundAtMs.get(warning.subject) ?? nowMs));
     this.#foundAtMs = new Map(found.map(({ subject, sinceMs }) => [subject, sinceMs]));
     const all = [...this.list(), ...found];
+    // Sort by kind: `stopped`, `lost`, `at-risk`.
     return Object.keys(this.#open).flatMap((kind) => all.filter((warning) => warning.kind === kind));
   }
 

@@ -8,8 +8,9 @@ import type { StopSteps } from './stop-steps.js';
 export const moduleStopMsMax = 15_000;
 
 /**
- * Moves the clients of a module to other nodes before any module stops. It MUST end within its own time limit plus `extraMs`, and a
- * second call can only shorten that. Returns `undefined` if there is nothing to wait for.
+ * Moves the clients of a module, such as the MQTT broker, to other nodes before any module stops. It MUST end within
+ * the module's own time limit plus `extraMs`. A second call can only shorten that time. Returns `undefined` if there is
+ * nothing to wait for.
  */
 export type Evacuate = (extraMs: number) => Promise<void> | undefined;
 

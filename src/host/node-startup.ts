@@ -28,6 +28,7 @@ export class NodeStartup implements Startup {
     checkInteger('timeoutMs', timeoutMs, 1, 86_400_000);
     const own: { part: StartupPart } = { part: { name, state: 'starting' } };
     const set = (part: StartupPart): void => {
+      // Ignore the result of a part that a later `add` with the same name has replaced.
       if (this.#isStopped || this.#parts.get(name) !== own) return;
       own.part = part;
       if (part.state === 'failed') {

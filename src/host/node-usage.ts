@@ -25,6 +25,8 @@ export const usageOf = perNode('usage', (host): Usage => {
     hasWarning = true;
     const clear = healthOf(host).raise({ check: 'memory', kind: 'stopped', subject: 'heap', message: why, remedy });
     const check = (): void => {
+      // The pressure lasts while the heap is too full for this client, or its queues or the device records are too
+      // large.
       hasWarning = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner) || usage.hasHeavyRecords();
       if (hasWarning && !host.stopRequested.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
       else clear();

@@ -19,7 +19,7 @@ export const nodeServiceName = 'scalebus.node';
 /** The tag with the version of a node. Earlier releases pass on tags that begin with `host.`, and otherwise ignore them. */
 export const versionTag = 'host.scalebus';
 
-/** A node of `scalebus/core` has this tag. */
+/** The tag of a minimal node without features, which is created with the entry point `scalebus/core`. */
 export const coreTag = { name: 'host.entry', value: 'core' } as const;
 
 /** The version of this process. */
@@ -51,6 +51,7 @@ export function withVersions<Member extends Partial<NodeVersion> & { readonly na
   const byNode = new Map(instances.map((one) => [one.node, one]));
   return members.map((member) => {
     const instance = byNode.get(member.name);
+    // `epoch` changes with each start of a node. An instance of an earlier start may have another version.
     const isSameRun = instance !== undefined && instance.epoch === member.epoch;
     return { ...member, ...(isSameRun && readVersion(instance)) };
   });

@@ -1,11 +1,12 @@
 /**
- * The row `node` of the table `placement`: u8 version, u8 1 if the node takes part in placement. Every node writes it,
- * including a node of `scalebus/core`. The other rows are in `state/placement/placement-rows.ts`.
+ * Says whether a node takes part in *placement*, which spreads partitioned state over the nodes. Each node writes the
+ * row `node` of the replicated table `placement`, including a minimal node (`scalebus/core`). Its two bytes are this
+ * version, and 1 if the node takes part. The other rows are in `state/placement/placement-rows.ts`.
  */
 
 const rowVersion = 1;
 
-/** The capability with which a node announces in its hello that it can take part in placement. */
+/** The capability with which a node announces, in the handshake of each link, that it can take part in placement. */
 export const placementCapability = 'placement';
 
 /** The row that says whether a node takes part. Every node of this release has it. */

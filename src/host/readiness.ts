@@ -12,7 +12,7 @@ export type Readiness = { readonly isReady: true } | { readonly isReady: false; 
 /**
  * A running node becomes unready after it has been unable to serve for this long. Elections and the handover of a
  * stopping node take less time. They affect all nodes simultaneously, so reporting them would leave a load balancer
- * without any backend.
+ * without any backend. The checks of `addReadinessCheck` apply this delay themselves.
  */
 export const outageMs = 7000;
 
@@ -27,8 +27,8 @@ const checks = new WeakMap<StartupKey, Set<Check>>();
 
 /**
  * Keeps a starting node unready while `isOpening` returns true, until the returned function is called. This is for
- * components that cannot be startup parts: device ports, which themselves wait for all parts, and voters, because
- * devices need not wait for their vote.
+ * components that cannot be startup parts, because device listeners wait for all parts: the listeners themselves, and a
+ * voter of the registry, which devices need not wait for.
  */
 export function noteOpening(startup: StartupKey, name: string, isOpening = (): boolean => true): Unlisten {
   return addCheck(startup, { kind: 'opening', find: () => (isOpening() ? name : undefined) });

@@ -6,8 +6,8 @@ import { hostOf } from './host-of.js';
 export type ReplicationFactor = 2 | 3;
 
 /**
- * All values of the node option `copies`. With any of them, the acknowledgement of a device report waits for its sinks:
- * the streams, rules and bridges that select it. With 1, data is stored as it is without the option.
+ * All values of the node option `copies`. With any of them, a device report is acknowledged only after the streams,
+ * rules and bridges that select it have stored it. The value 1 has only that effect, and adds no replicas.
  */
 export type ReplicationOption = 1 | ReplicationFactor;
 

@@ -49,6 +49,7 @@ export function reportHealth(parts: Parts, health: NodeHealth): Unlisten {
   };
 }
 
+/** Logs each finding as info when it is new, and as a warning when it has lasted for `periodsToWarn` periods. */
 function logFindings({ clock, logger }: Parts, health: NodeHealth): Unlisten {
   let earlier: readonly CheckedFinding[] = [];
   let periods = new Map<string, number>();

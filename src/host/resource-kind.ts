@@ -41,7 +41,7 @@ export interface ResourceDocument {
    * literally.
    */
   readonly keepsPlaceholders?: boolean;
-  /** Reports such a literal `${NAME}` in the log and in the status of the resource. */
+  /** Called for a `${NAME}` that is taken literally, to report it in the log and in the status of the resource. */
   readonly warn?: ((message: string) => void) | undefined;
 }
 
@@ -121,15 +121,16 @@ export interface ResourceKind {
    */
   test?(document: ResourceDocument): Promise<readonly ServerTest[]>;
   /**
-   * @internal Set if documents of this kind refer to documents of another kind. `open` reads a referenced document, and
-   * returns a check that says why a referring document does not match it.
+   * @internal Set if documents of this kind refer to documents of another kind, which is named by `kind`. `open` reads
+   * a referenced (`followed`) document. It returns a check that takes a referring document, and resolves with the
+   * reason why the two do not match, or with `undefined`.
    */
   readonly follows?: {
     readonly kind: string;
     open(followed: ResourceDocument): Promise<(document: ResourceDocument) => Promise<string | undefined>>;
     /**
-     * Finds valid documents that will surprise their author. `take` is first called with the referenced documents of
-     * the same `apply`.
+     * Creates a reviewer that warns of documents that are valid but probably mistaken. `take` is first called with each
+     * referenced document of the same `apply`, and then `findWarning` with the YAML of each referring one.
      */
     review(tenant: string | undefined): {
       take(followed: ResourceDocument): Promise<void>;

@@ -9,7 +9,10 @@ import type { StateStore } from '../io/storage/state-store.js';
 
 const table = 'restored-1';
 
-/** Binds a data directory to the label of a restored cluster. All streams were recording until `recordedMs`. */
+/**
+ * Binds a data directory to the label of a restored cluster, even if the store is full (`exempt`). `recordedMs` is the
+ * time up to which the backup has the events of all streams, or 0 if that is unknown.
+ */
 export function writeRestoreNote(state: StateStore, label: string, recordedMs = 0): void {
   const rows = Object.entries({ label, recordedMs: String(recordedMs) });
   state.write(

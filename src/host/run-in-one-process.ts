@@ -8,7 +8,10 @@ import type { ResourceDocument, RunningResource } from './resource-kind.js';
 import type { HostParts } from './host-parts.js';
 import { lockDirectory } from '../io/nodejs/directory-lock.js';
 
-/** Describes a resource that, for some documents, may run in only one process of a machine. */
+/**
+ * Describes a resource, the running form of a YAML document. If `needsLock` is true for the document, only one process
+ * of a machine may run it.
+ */
 export interface OneProcessOptions {
   /** A directory that only the competing processes use. It holds the locks. */
   readonly folder: string;
@@ -44,6 +47,7 @@ class LockedResource implements RunningResource {
   /** The document to start once the lock is acquired. Set only while another process holds the lock. */
   #pendingDocument: ResourceDocument | undefined;
   #cancelRetry: CancelTimer | undefined;
+  /** Runs updates, retries and the stop one at a time. */
   readonly #serialize = createSerializer();
 
   constructor(parts: Parts, options: OneProcessOptions) {

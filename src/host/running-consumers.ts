@@ -1,3 +1,5 @@
+/** Tracks the stream consumers that a program runs on a node, so that a shutdown can wait for their handlers. */
+
 /** A program's consumer handler or `for await` loop, which a stopping node drains and waits for. */
 export interface RunningConsumer {
   /** Number of events that the program has received and whose result the stream's leader has not stored yet. */

@@ -21,7 +21,7 @@ export interface TenantSearch {
   readonly tenants: ReadonlySet<string>;
   /** True if the search includes this owner's items, so that a `TenantPart` can skip work. */
   includes(tenant: string | undefined): boolean;
-  /** Reports an item that only this node reports. Its `bytes` count toward the tenant's storage. */
+  /** Reports an item that no other node reports, such as local data. Its `bytes` count toward the tenant's storage. */
   own(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;
   /** Reports an item that several nodes report, such as a registry key. Only one of them may pass its `bytes`. */
   shared(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;

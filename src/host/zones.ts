@@ -25,8 +25,8 @@ export function announceZone(table: SharedTable, { zone = '' }: Readonly<Record<
 
 /**
  * Creates a `ZoneOf` from this node's tags and the zone rows of the others. A node of an earlier release cannot
- * announce its zone. Zones are ignored while there is one, because the first upgraded nodes would otherwise get all
- * replicas.
+ * announce its zone. Zones are ignored while there is such a node. Otherwise the first upgraded nodes would be the only
+ * ones in distinct zones, and would get all replicas.
  */
 export function createZoneOf(
   membership: Pick<Membership, 'self' | 'findMember'>,

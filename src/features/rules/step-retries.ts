@@ -1,7 +1,9 @@
 /**
- * Paces the retries of the `stream` and `bridge` steps of rules. With replication, `OutputTracker` retries such a step
- * until its target has stored the output, and waits here between attempts. In this file a step is one execution of such
- * a step, for one message. All rules of a node share one queue per target.
+ * Paces the retries of the `stream` and `bridge` steps of rules, which send a message to a stream or to another system.
+ * With replication, `OutputTracker` retries such a step until its target has stored the output, and waits here between
+ * attempts. Meanwhile the device report that triggered the rule waits too.
+ *
+ * In this file, *step* means one execution of a step, for one message. All rules of a node share one queue per target.
  */
 import { acknowledgedDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { CancelToken } from '../../base/cancel.js';
@@ -68,9 +70,11 @@ class RetryQueue {
   readonly #oldest: Cursor = { rest: undefined };
   /** The cursor that continues across rounds, and restarts only after it has reached the end. */
   readonly #rotating: Cursor = { rest: undefined };
+  /** How many more steps `#rotating` may wake in this round. */
   #rotatingLeft = 0;
   /** Time at which a step last ended, or else of the first failure. */
   #stuckSinceMs: number;
+  /** True if the last failed attempt was rejected because the stream is full. */
   #isAtLimit = false;
 
   constructor(clock: Clock, tenant: string | undefined, onEmpty: () => void) {
@@ -96,11 +100,13 @@ class RetryQueue {
         this.#steps.delete(step);
         if (cancel.cancelled) return;
         this.#stuckSinceMs = this.#clock.now();
+        // Wake two steps for each one that ends, so that the queue drains ever faster once the target works again.
         this.#release(step.cursor, 2);
       },
     };
   }
 
+  /** Returns a warning for the cluster status if steps are waiting and none has ended for `stuckAfterMs`. */
   findWarning(target: string): Concern | undefined {
     if (this.#steps.size === 0 || this.#clock.now() - this.#stuckSinceMs < stuckAfterMs) return undefined;
     return {
@@ -113,11 +119,13 @@ class RetryQueue {
     };
   }
 
+  /** Wakes all waiting steps of a rule when the rule stops, so that they can abort. */
   #listen(cancel: CancelToken): void {
     const cancelSteps = (): void => {
       this.#listened.delete(cancel);
       for (const step of this.#steps) {
         if (step.cancel !== cancel) continue;
+        // Thousands of steps can be cancelled together, so their wake-ups are spread over turns of the event loop.
         void awaitTurnToAbort(this.#clock).then(step.proceed);
         step.proceed = undefined;
       }
@@ -149,6 +157,7 @@ class RetryQueue {
     this.#release(this.#rotating, 1);
   }
 
+  /** Wakes the next `count` waiting steps of a cursor. */
   #release(cursor: Cursor, count: number): void {
     for (let left = count; left > 0 && cursor.rest !== undefined;) {
       const next = cursor.rest.next();
@@ -164,12 +173,16 @@ class RetryQueue {
     step.proceed = undefined;
     step.cursor = cursor;
     if (this.tenant === undefined) proceed();
+    // The retries of a tenant count against its share of the CPU, so they wait for its time slice.
     else void tenantTurnsOf(this.#clock).awaitTurn(this.tenant, acknowledgedDeliveryWeight).then(proceed);
     return true;
   }
 }
 
-/** The retry queues of a node, by the kind and cluster name of their target. */
+/**
+ * The retry queues of a node, which is identified by its clock. The key is the kind of the target and its name with the
+ * tenant's prefix.
+ */
 const queuesOf = perClock(() => new Map<string, RetryQueue>());
 
 /** Appends a step to this node's retry queue for its target. */

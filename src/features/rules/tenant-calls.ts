@@ -1,7 +1,10 @@
 /**
- * Translates the requests and responses of the rule and alarm operations for tenants. A tenant calls its rule `hot`
- * (its own name), while the cluster stores it as `tenant--acme.hot` (the cluster name). Requests get the prefix.
- * Responses lose it, and omit whatever belongs to somebody else.
+ * Translates the requests and responses of the rule and alarm operations for tenants, the customers who share a
+ * cluster. A tenant calls its rule `hot` (its *own* name), while the cluster stores it as `tenant--acme.hot` (the
+ * *cluster* name). `readName` adds the prefix to the names in a request. The `findOwn` functions remove it from a
+ * response, and return `undefined` for whatever belongs to somebody else.
+ *
+ * In paged lists, `after` and `next` are cursors that begin with a rule name, so they are translated too.
  */
 import { findOwnName, toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
@@ -33,7 +36,8 @@ export function findOwnInfo(info: RuleInfo, tenant: string): RuleInfo | undefine
 }
 
 /**
- * Translates a page of alarms for a tenant. `total` counts only this page, and `listInScope` computes the real total.
+ * Translates a page of alarms for a tenant. The cluster's `total` includes other tenants, so it is replaced with the
+ * length of this page. `listInScope` computes the tenant's real total.
  */
 export const alarmsOfTenant: TenantCall<AlarmQuery, AlarmPage> = {
   input: ({ rule, after = '', limit }, tenant) => ({

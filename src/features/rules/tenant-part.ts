@@ -12,17 +12,18 @@ import { mutesTable } from './mutes/shared-mutes.js';
 import { rolePrefixes } from './state/role-names.js';
 import { repeatLimitMap } from './steps/repeat-limit.js';
 
-/** Timeout for reading shared data. A map without an owner must not block the search for a tenant's other data. */
+/** Timeout for reading the shared map. If no node can serve it, the search for other data must still finish. */
 const sharedMs = 2000;
 
 /**
- * The rules' contribution to the search for data that belongs to tenants, which is used to clean it up. The returned
- * function reports each item to `search`: rule state with its alarms, message queues, mutes, and the times of the last
- * notifications. State and queues are found by the names under which placement stores them, their roles, which contain
- * the tenant.
+ * Finds the data that rules store for tenants, so that it can be cleaned up. The returned function reports each item to
+ * `search`: rule state with its alarms, message queues, mutes (periods in which alarms run no actions), and the times
+ * of the last notifications. `search.shared` takes a description, the tenant and a function that deletes the item.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
+    // State and queues are in placement, the cluster's replicated store, under a *role* named `prefix/rule`. The name
+    // of a tenant's rule contains the tenant.
     for (const [what, prefixes] of Object.entries<readonly string[]>(rolePrefixes)) {
       await searchRoles(host, search, what, (role) => {
         const prefix = prefixes.find((one) => role.startsWith(`${one}/`));

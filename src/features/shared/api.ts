@@ -2,9 +2,11 @@ import type { Observable } from 'rxjs';
 import type { Duration } from '../../config/units.js';
 
 /**
- * Data that all nodes read and change, without a majority. Names have 1 to 256 bytes, keys and members 1 to 1024. Values are JSON, up to 64 KiB.
- * A call waits up to 10 s for the owner. After `link-lost` or `deadline-exceeded` it may have had its effect. Observables outlast an outage, and
- * complete when the node stops.
+ * Data that all nodes read and change, without a majority. Each map, counter, set or queue is held by one node, its
+ * owner. Names have 1 to 256 bytes, keys and members 1 to 1024. Values are JSON, up to 64 KiB.
+ *
+ * A call waits up to 10 s for the owner. A call that fails with `link-lost` or `deadline-exceeded` may still have taken
+ * effect. Observables continue after an outage, and complete when the node stops.
  */
 export interface SharedData {
   map<Value = unknown>(name: string): SharedMap<Value>;

@@ -27,6 +27,7 @@ export const operations: Readonly<Record<Name, Operation>> = {
     collection.read(request.key, nowMs) === '' ? operations.set(collection, request, nowMs) : { answer: 'false' },
   delete: (collection, { key }, nowMs) =>
     collection.read(key, nowMs) === '' ? { answer: 'false' } : { answer: 'true', writes: [collection.delete(key)] },
+  // Deletes only one batch, and returns how many entries remain. The caller repeats it.
   clear: (collection) => {
     const writes = deleteSome(collection, collection.entries.keys());
     return { answer: String(collection.entries.size), writes };

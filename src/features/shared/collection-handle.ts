@@ -12,7 +12,7 @@ import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueByte
 import { findGivenMs } from '../../config/given-time.js';
 
 const writeNames = new Set(['ttl', 'ttlMs']);
-/** About 300 years. */
+/** Maximum time to live: about 300 years. */
 const ttlMsMax = 1e13;
 
 /**

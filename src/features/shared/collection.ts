@@ -3,6 +3,7 @@ import type { RecordChange } from '../../state/placement/api.js';
 import { recordToBytes, type SharedRecord } from './shared-record.js';
 import { type Cursor, type EntryChange, isExpired, type Page } from './shared-wire.js';
 
+/** Maximum size of a change log, in bytes as estimated by `sizeOf`. The other size limits use the same estimate. */
 const logSizeMax = 4_000_000;
 
 /** An entry as its owner holds it. */
@@ -141,7 +142,8 @@ export class Collection {
     const changes = loadId === this.loadId ? this.#log.findAfter(sequence) : undefined;
     if (changes === undefined) return this.#snapshot([], 0);
     if (snapshotAt === 0) return { beginsSnapshot: false, changes, cursor: this.#cursor(0) };
-    // Entries of earlier pages may have changed since then.
+    // The follower is in the middle of a snapshot. Resend the entries of its earlier pages that have changed since
+    // then.
     const missed = changes.filter(({ position }) => position <= snapshotAt);
     return this.#snapshot(missed, snapshotAt);
   }
@@ -150,6 +152,7 @@ export class Collection {
     this.#log = undefined;
   }
 
+  /** Appends the entries after `afterPosition` to `changes`, until the page is full. 0 starts a new snapshot. */
   #snapshot(changes: EntryChange[], afterPosition: number): Page {
     const beginsSnapshot = afterPosition === 0;
     let size = 0;
@@ -166,6 +169,7 @@ export class Collection {
     return { loadId: this.loadId, sequence: this.#sequence, snapshotAt };
   }
 
+  /** Applies one change. An empty `value` deletes the key, and an `expiresAtMs` of 0 means never. */
   #apply(key: string, value: string, expiresAtMs: number): void {
     const old = this.#entries.get(key);
     if (old !== undefined) {

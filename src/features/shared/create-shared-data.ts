@@ -98,6 +98,7 @@ function createSet(handle: CollectionHandle): SharedSet {
     clear: handle.clear,
     delete: handle.delete,
     isPartial: handle.isPartial,
+    // A set is a map whose keys are the members. The value 1 is a placeholder.
     add: (member, options) => handle.write('set', member, 1, options),
     has: async (key) => (await handle.callKey({ operation: 'get', key })) !== '',
     values: async () => (await handle.entries()).map(({ key }) => key),
@@ -114,7 +115,8 @@ function createQueue<Value>(handle: CollectionHandle): SharedQueue<Value> {
     push: async (item) => {
       const value = valueToJson(item);
       const client = await handle.client();
-      // The caller chooses the key, so a push that reaches both sides of a partition merges into one item.
+      // This node chooses the item's key, not the owner. If a retried push reaches both sides of a network partition,
+      // the two copies therefore merge into one item.
       await client.call(handle.id, { operation: 'set', key: client.createId(), value });
     },
     take: async (options = {}) => {

@@ -15,6 +15,7 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
   load: () => import('./start.js'),
   api: (host) => createSharedData(() => host.use(shared)),
   onRunning: (host) => {
+    // Starts the feature, so that this node stores shared data even if its own program does not use any.
     const join = (): void => {
       if (host.stopping.aborted) return;
       host.use(shared).catch((error: unknown) => {
@@ -24,8 +25,9 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
     };
     // A node that took over data from a leaving node has it on disk, even if its own program never uses it.
     const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
-    // With replication (`copies`), a write needs replicas on other nodes, even if only one node uses shared data.
-    // Otherwise this node joins only when a leaving node requests a successor for its data.
+    // With replication (`copies`), a write needs replicas on other nodes, even if only one node uses shared data, so
+    // every node starts the feature. A node with neither stored data nor replication only offers to start it when a
+    // leaving node needs another one to take over its data.
     if (isStored || replicationFactorOf(host) !== undefined) join();
     else new RoleSuccession(host.clusterParts.placementTable, roleName).offer(join);
   },

@@ -23,6 +23,7 @@ export interface OwnerDeps {
 interface Watchers {
   readonly followers: LongPolls;
   readonly consumers: LongPolls;
+  /** Monotonic time of the last poll. */
   calledAt: number;
 }
 
@@ -46,6 +47,7 @@ export class OwnedSlot {
   constructor(role: PlacedRole, slot: number, deps: OwnerDeps) {
     this.#deps = deps;
     this.#isPartial = () => role.isPartial(slot);
+    // Returns an error if the store has no space for more data.
     this.#findCapacityError = () => role.findRoomFault?.(slot);
     const records: { readonly key: string; readonly record: SharedRecord }[] = [];
     for (const [key, bytes] of role.records(slot)) {
@@ -54,6 +56,7 @@ export class OwnedSlot {
       else records.push({ key, record });
     }
     records.sort((left, right) => left.record.writtenAtUs - right.record.writtenAtUs);
+    // The key of a record is `collection id/entry key`.
     for (const { key, record } of records) {
       const slash = key.indexOf('/');
       this.#open(key.slice(0, slash)).restore(key.slice(slash + 1), record);
@@ -66,6 +69,9 @@ export class OwnedSlot {
     return this.#watched.size === 0 && this.#expiring.size === 0;
   }
 
+  /**
+   * Executes a call to the collection `id`. The result has the response (`answer`) and the records to store (`others`).
+   */
   handle(id: string, request: Required<SharedRequest>): CallResult | Promise<CallResult> {
     const { operation } = request;
     if (operation === 'is-partial') return { answer: textToBytes(String(this.#isPartial())) };
@@ -97,6 +103,7 @@ export class OwnedSlot {
     }
     const writes: RecordWrite[] = [];
     for (const collection of this.#expiring) {
+      // Tell a simulated clock about the next expiry, so that it does not skip past it.
       clock.expect?.(collection.expiries.findNextMs(), 0);
       const deletions = deleteSome(collection, collection.expiries.due(cautiousMs(clock)));
       if (deletions.length === 0) continue;

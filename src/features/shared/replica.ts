@@ -28,6 +28,7 @@ export class Replica {
     for (const change of changes) snapshot.set(change.key, change);
     if (cursor.snapshotAt > 0) return undefined;
     this.#snapshot = undefined;
+    // The snapshot is complete. An old key that it does not contain has been deleted.
     for (const key of this.entries.keys()) {
       if (!snapshot.has(key)) snapshot.set(key, { key, value: '', expiresAtMs: 0 });
     }

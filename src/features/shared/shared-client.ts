@@ -17,6 +17,7 @@ import { findGivenMs } from '../../config/given-time.js';
 
 const takeNames = new Set(['wait', 'waitMs', 'signal']);
 const retryMs = 250;
+/** Time limit for loading all pages of a snapshot. */
 const snapshotMsMax = 60_000;
 
 export interface SharedDeps {
@@ -60,6 +61,7 @@ export class SharedClient {
     );
   }
 
+  /** Returns an id that is unique in the cluster, for a queue item or a load of a collection. */
   createId(): string {
     this.#ids += 1;
     return `${this.#idPrefix}.${this.#ids.toString(36)}`;
@@ -68,11 +70,13 @@ export class SharedClient {
   /** Calls the owner of a collection. The calls of this node reach a collection in order. */
   async call(id: string, request: SharedRequest): Promise<string> {
     const body = requestToBytes(request);
+    // `repeat` lets placement resend the call if its response was lost. `key` selects the owner.
     return bytesToText(await this.#deps.placement.call({ role: roleName, key: id, body, repeat: true, ordered: true }));
   }
 
   async clear(id: string): Promise<void> {
-    // `left` shrinks in every step, so concurrent writers cannot make the loop endless.
+    // Each call deletes up to `deletesMax` entries, and returns how many remain. `left` shrinks by at least that much
+    // with each call, so concurrent writers cannot make the loop endless.
     for (let left = Infinity; left > 0;) {
       left = Math.min(left - deletesMax, Number(await this.call(id, { operation: 'clear' })));
     }
@@ -146,10 +150,12 @@ export class SharedClient {
   }
 
   #backOff(id: string, reason: unknown, failures: number): Promise<void> {
+    // Warn once per outage. A single failure is not worth a warning.
     if (failures === 2) this.#deps.logger.warn('changes of shared data do not arrive', { id, reason });
     return sleep(this.clock, retryPauseMs(this.clock, { budget: 'shared data', pause: retryMs }, reason));
   }
 
+  /** Fetches and applies one page. Resolves with its changes, or with `undefined` while a snapshot is incomplete. */
   async #read(id: string, replica: Replica, cancel: CancelToken): Promise<readonly ReplicaChange[] | undefined> {
     return replica.apply(bytesToPage(await this.#poll(id, { operation: 'follow', cursor: replica.cursor }, cancel)));
   }

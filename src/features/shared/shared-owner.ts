@@ -28,6 +28,9 @@ export class SharedOwner {
       tick: () => this.#tick(),
       rest: () => ([...this.#slots.values()].every(({ isIdle }) => isIdle) ? restMs : undefined),
     });
+    // A *role* is one kind of data in placement. Placement calls `merge` for a key that both sides of a network
+    // partition have written, and `loaded` or `released` when this node gains or loses a slot. Both discard the cached
+    // slot, which is rebuilt from its records when it is next needed.
     this.#role = placement.join({
       name: roleName,
       slots,
@@ -68,6 +71,7 @@ export class SharedOwner {
     if (this.#isStopping && this.#slots.size === 0) return this.#ticker.stop();
     for (const slot of this.#role.owned()) {
       if (this.#slots.get(slot)?.isIdle === true) continue;
+      // An owned slot that is not being served may be in a handover, which waits for its long polls to complete.
       if (this.#role.isServing(slot)) this.#sweep(slot);
       else this.#slots.get(slot)?.wakeAll();
     }

@@ -34,8 +34,9 @@ export function findRecord(bytes: Uint8Array): SharedRecord | undefined {
 
 /**
  * Resolves a conflict after a network partition. `sides` has the record of one key from each side. A side is *partial*
- * if it began without the records of the previous owner. Of the others, the one written last wins. The order of `sides`
- * is not used, because it shows only whose owner started last. Calls `dropped` if a different value is discarded.
+ * if it began without the records of the previous owner. Of the complete sides, the record written last wins. Returns
+ * `undefined` if no side is complete. The order of `sides` is not used, because it shows only whose owner started last.
+ * Calls `dropped` if a different value is discarded.
  */
 export function mergeRecords(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
   const complete = sides.filter(({ isPartial }) => isPartial !== true);
@@ -46,6 +47,7 @@ export function mergeRecords(sides: readonly RecordSide[], dropped?: () => void)
   return winner.value;
 }
 
+/** Returns the write time. A record in an unknown format counts as the newest, so that it is not discarded. */
 function writtenAtOf({ value }: RecordSide): number {
   return findRecord(value)?.writtenAtUs ?? Number.MAX_SAFE_INTEGER;
 }

@@ -6,9 +6,11 @@ import { SharedClient } from './shared-client.js';
 import { roleName } from './shared-wire.js';
 
 /**
- * Starts shared data on a node, so that it can use and store shared maps, counters, sets and queues. It also decides
- * what happens to the node's entries at shutdown: without replication or a data directory, another node is requested to
- * take them over. Entries that no node takes over are logged as abandoned.
+ * Starts shared data on a node, so that it can use and store shared maps, counters, sets and queues. They are kept in
+ * *placement*, the cluster's replicated store for small state, as the role `roleName`.
+ *
+ * It also decides what happens to the node's entries at shutdown: without replication or a data directory, another node
+ * is requested to take them over. Entries that no node takes over are logged as abandoned.
  */
 export async function start(host: FeatureHost): Promise<SharedClient> {
   const { clock, random, logger } = host.parts;
@@ -25,6 +27,7 @@ export async function start(host: FeatureHost): Promise<SharedClient> {
     // With replication, entries are reported as abandoned even when another node still has their replicas.
     if (isStrict) return;
     if (!isStored) logger.warn(lostMessage, { entries });
+    // The entries are safe on disk, so warn only if other nodes remain that would miss them.
     else if (host.clusterParts.placementTable.nodes().length > 0) logger.warn(storedMessage, { entries });
   };
   return new SharedClient({

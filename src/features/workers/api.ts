@@ -1,3 +1,9 @@
+/**
+ * The types of the HTTP API for *workers*, programs in any language that handle job runs, stream records, calls or
+ * events. A worker receives each as a *task*. It then sends *entries* to the `settle` endpoint, each of which completes
+ * a task, fails it or renews its time limit.
+ */
+
 /** A task as a worker receives it. */
 export interface WorkTask {
   /** Identifies this delivery in `settle`. */

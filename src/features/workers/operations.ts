@@ -27,6 +27,8 @@ export const operations = [
     http: 'POST /api/work/take',
     input: takeFields,
     hasStrictQuery: true,
+    // `right` checks the caller's permission, `differs` is a note for the reference manual, and `answer` is the
+    // handler.
     right: requireWork,
     audit: ['job', 'stream', 'consumer', 'service', 'group'],
     recorded: { isPolled: true },
@@ -40,6 +42,7 @@ export const operations = [
     input: settleFields,
     hasStrictQuery: true,
     right: ({ tasks }, caller) => {
+      // The id of a task contains its node, and the permission and name of the job, stream, service or group.
       for (const { right, name } of tasks.map(({ id }) => readWorkId(id))) caller.require(right, name);
     },
     audit: false,
@@ -67,8 +70,9 @@ async function settle(entries: readonly SettleEntry[], request: OperationRequest
 }
 
 /**
- * Validates and normalizes an entry. Generated clients send `null` for each unset field, so a `null` counts only if no
- * other field has a meaning. In the result, `working` alone says whether the task continues.
+ * Validates and normalizes an entry. Generated clients send `null` for each unset field, so `null` normally means
+ * unset. The exception is `progress: null` without a result or an error, which renews the lease. In the returned entry,
+ * `working` is true exactly if the task continues.
  */
 function readEntry(entry: SettleEntry): SettleEntry {
   const { result, error, code, details, stop } = entry;

@@ -4,8 +4,8 @@ import { endsInTime } from '../../base/time/waiting.js';
 import type { SettledTask } from './api.js';
 
 /**
- * Maximum number of remembered outcomes. Any response can be lost, so an entry stays until newer ones evict it. After
- * that, its worker gets `lost`.
+ * Maximum number of remembered outcomes. Any response to a worker can be lost, so an outcome stays until newer ones
+ * evict it. A worker that repeats an evicted outcome gets the status `lost`.
  */
 const outcomesMax = 50_000;
 /**
@@ -15,7 +15,9 @@ const outcomesMax = 50_000;
 const waitMsMax = 1000;
 
 interface PendingOutcome {
+  /** The account that took the task. Only it may query the status. */
   readonly user: string;
+  /** The time for which the worker may hold a task without renewing it. */
   readonly leaseMs: number;
   /** Resolves with whether the job or consumer has stored the outcome. */
   readonly stored: Promise<boolean>;
@@ -45,7 +47,7 @@ export class PendingOutcomes {
     const outcome: KnownOutcome = { user, status: 'retry' };
     this.#outcomes.set(id, outcome);
     const known = stored.then((isStored) => (outcome.status = isStored ? 'ok' : 'lost'));
-    // A worker abandons its request after a third of the lease.
+    // A worker abandons its request after a third of the lease, so respond within half of that time.
     await endsInTime(this.#clock, Math.min(waitMsMax, leaseMs / 6), known);
     return { id, status: outcome.status };
   }
@@ -54,7 +56,10 @@ export class PendingOutcomes {
     return this.#outcomes.has(id);
   }
 
-  /** Returns the status of a repeated outcome without waiting, because renewals may be queued behind it. */
+  /**
+   * Returns the current status of an outcome that a worker has repeated. It does not wait for storage, because that
+   * could delay the worker's lease renewals.
+   */
   statusOf(id: string, user: string): SettledTask {
     const outcome = this.#outcomes.get(id);
     if (outcome?.user !== user) return { id, status: 'lost' };

@@ -50,6 +50,7 @@ export class NodeWorkers {
     });
   }
 
+  /** Handles a `take` request. Resolves with the streaming response (`Live`) that delivers the tasks. */
   async take(take: Take, { caller, options }: OperationRequest): Promise<Live<WorkTask>> {
     const host = this.#host;
     const { clock, logger, metrics } = host.parts;
@@ -60,6 +61,7 @@ export class NodeWorkers {
     if (this.#sessions.size >= workersMax) {
       throw new ClusterError('overloaded', `this node has ${workersMax} workers: try another one`, { ran: false });
     }
+    // Counts a request of this size against the caller's quota, and returns the function that releases it.
     const hold = (bytes: number): (() => void) => usageOf(host).openRequest(caller.principal, taskBytes + bytes);
     const release = hold(weighPatterns(take.topics ?? []));
     let source: WorkSource = {};
@@ -70,6 +72,7 @@ export class NodeWorkers {
       id,
       user: caller.name,
       pending: this.#pending,
+      // Called for each task. The permission is checked again, because it may have been revoked since `take`.
       admit: (value) => {
         caller.require(id.right, id.name);
         return hold(toLiveBytes(value, estimatedBytesMax, true));
@@ -103,6 +106,7 @@ export class NodeWorkers {
   }
 
   async #settle(entry: SettleEntry, user: string): Promise<SettledTask> {
+    // A repeated outcome gets the status of the first one. `working` marks a lease renewal, which is not an outcome.
     if (entry.working !== true && this.#pending.has(entry.id)) return this.#pending.statusOf(entry.id, user);
     return this.#sessions.get(readWorkId(entry.id).worker)?.settle(entry, user) ?? { id: entry.id, status: 'lost' };
   }

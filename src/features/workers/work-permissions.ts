@@ -1,7 +1,7 @@
 /**
- * Decides which work an HTTP worker may take: the runs of a job, the records of a stream consumer, the calls of a
- * service, or the events of a group. It also defines the id of a task, which contains the permission that a report on
- * this task needs.
+ * Decides which work an HTTP worker, an external program that fetches tasks, may take: the runs of a job, the records
+ * of a stream consumer, the calls of a service, or the events of a group. `Take` is the worker's request. This file
+ * also defines the id of a task, which names the permission that is needed to report the task's outcome.
  */
 import { limitPatterns } from '../../cluster/access/pattern-size.js';
 import { isRecord } from '../../config/field-errors.js';
@@ -70,6 +70,8 @@ export function requireWork(take: Take, caller: PermissionHolder): void {
   if (!isRecord(options) || 'concurrency' in options) {
     throw new ClusterError('invalid-options', 'give an object as options, and concurrency beside it');
   }
+  // Some options need a further permission: `keep` can erase the results of a job, `deadLetter` appends to another
+  // stream, and `at` starts runs on a schedule.
   for (const [spelling, value] of Object.entries(options)) {
     const option = toCamelCase(spelling);
     if (isKeep(option)) caller.require('manage', 'registry');
@@ -87,16 +89,16 @@ export function requireWork(take: Take, caller: PermissionHolder): void {
 }
 
 /**
- * Converts a normalized pattern to a sample topic. A permission matches the sample only if it has wildcards wherever
- * the pattern has them.
+ * Converts a normalized pattern to a sample topic, in which `%` stands for an arbitrary segment. A permission matches
+ * the sample only if it has wildcards wherever the pattern has them, so one check covers the whole pattern.
  */
 export function toSampleTopic(pattern: string): string {
   return pattern.replaceAll('**', '%/%').replaceAll('*', '%');
 }
 
 /**
- * True for the job option `keep`. The shortest `keep` of all definitions applies, so this option can erase the ids and
- * results of the whole job.
+ * True for the job option `keep`, the time for which ended runs are retained. If several programs define a job, the
+ * shortest `keep` applies, so one worker could erase the ids and results of the whole job.
  */
 export function isKeep(option: string): boolean {
   return /^keep(?:Ms)?$/.test(toCamelCase(option));

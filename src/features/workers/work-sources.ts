@@ -1,7 +1,8 @@
 /**
- * Connects HTTP workers to the four sources of work: jobs, stream consumers, services and groups of the bus. For each
- * worker, the node registers an ordinary handler, which offers each task to the `WorkerSession` and converts the
- * outcome to the terms of its source.
+ * Connects HTTP workers, external programs that fetch tasks, to the four sources of work: jobs, stream consumers,
+ * services and groups of the bus. For each worker, the node registers an ordinary handler. It offers each task to the
+ * `WorkerSession`, which sends it to the worker, and passes the outcome back to the source. The worker holds a task
+ * under a *lease*, a renewable time limit. If that expires, the outcome is `lost`.
  *
  * A task that the worker never saw (`returned`) goes back to its source, or on to another instance or member. One-way
  * calls and group events are not stored, so they are counted as dropped if nobody else takes them.
@@ -33,8 +34,8 @@ import { workerMetrics } from './worker-metrics.js';
 import { type Outcome, waitingTasksMax, type WorkerSession } from './worker-session.js';
 
 /**
- * Delay before a returned one-way call is resent. Workers often die together, and a one-way call to a dead one would be
- * lost, so their nodes get this time to withdraw them.
+ * Delay before a returned one-way call is resent to another worker. Workers often die together, and a one-way call to a
+ * dead one would be lost, so their nodes get this time to unregister them.
  */
 const withdrawalsMs = 250;
 /**
@@ -69,6 +70,8 @@ type Attach = (session: WorkerSession) => WorkSource;
 
 /** Loads the feature that a source needs. Rejects with `not-found` or `unavailable`. */
 export async function prepareSource(parts: SourceParts): Promise<Attach> {
+  // The permission identifies the kind of source: `work` a job, `consume` a consumer, `provide` a service and `join` a
+  // group.
   const { right } = parts.id;
   if (right === 'work') return prepareJob(parts);
   if (right === 'consume') return prepareConsumer(parts);
@@ -79,6 +82,8 @@ async function prepareJob({ host, take: { options = {} }, id }: SourceParts): Pr
   if (host.rpc.instances('scalebus.jobs').length === 0) {
     throw new ClusterError('unavailable', 'no node offers jobs: start one with --registry', { ran: false });
   }
+  // The shortest `keep` (retention of ended runs) among all definitions of a job applies. A worker that sets none gets
+  // ten years, so that it does not shorten the retention.
   const settings = Object.keys(options).some(isKeep) ? options : { ...options, keep: '3650d' as const };
   const nodeJobs = await host.use(jobs);
   return (session) => {
@@ -90,6 +95,8 @@ async function prepareJob({ host, take: { options = {} }, id }: SourceParts): Pr
         progress: (value) => run.progress(value),
         stored: run.ended,
       });
+      // `handBack` returns the run to the queue. `lose` reports that its worker is gone. Neither counts as a failed
+      // attempt.
       if (outcome.kind === 'returned') return run.handBack();
       // A run stores only the error's message, which the code would clutter.
       if (outcome.kind === 'failed') throw new Error(withoutCode(outcome.error.message));
@@ -113,7 +120,7 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
     const { attempt, topic, sequence, partition, key, timeMs, headers, value } = event;
     const task = { attempt, topic, sequence, ...withoutUndefined({ partition, key }), timeMs, headers, value };
     const fields = { stream, consumer, sequence, attempt };
-    // The lease replaces `ackWait`.
+    // The lease replaces the consumer's own time limit `ackWait`, so keep extending that until the task has an outcome.
     const release = ConsumedEvent.hold(event, clock, renewMs, Infinity);
     let resolveStored: ((isStored: boolean) => void) | undefined;
     const outcome = await session.offer({ task, stored: new Promise((resolve) => void (resolveStored = resolve)) });
@@ -124,6 +131,8 @@ async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
       });
     }
     try {
+      // `release(false)` hands an unseen event back to the consumer. `release(true)` returns `undefined`, and the event
+      // is then acknowledged or scheduled for a retry.
       await (release(outcome.kind !== 'returned') ?? (outcome.kind === 'done' ? event.done() : event.later()));
       resolveStored?.(true);
     } catch (error) {
@@ -203,9 +212,12 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
     // The signal is not passed, because the deadline would drop a waiting one-way call silently.
     const outcome = await session.offer({ task: { attempt: 1, method, headers, value } });
     if (outcome.kind !== 'returned') return toResult(outcome);
+    // An open session returns a task only if its queue is full. Otherwise the worker has left, and another one gets the
+    // call.
     if (session.isOpen) return drop(outcome.error);
     if (!host.stopping.aborted) await (withdrawals ??= sleep(host.parts.clock, withdrawalsMs));
     client ??= host.rpc.client(contract);
+    // `passedOn` marks a forwarded call, which does not inherit the deadline of the original.
     return client[method]?.(value, { headers: { ...headers, [callerHeader]: caller }, [passedOn]: true }).catch(drop);
   };
   const handlers = Object.fromEntries(
@@ -222,18 +234,19 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
   const errorLog = new WarningLog(host.parts.clock, host.parts.logger);
   const refusal = new ClusterError('unauthorized', `${caller.name} may not read every event of the group`);
   const handle = async ({ topic, headers, value }: BusEvent): Promise<unknown> => {
+    // A broadcast is an event that was published on a pattern, which is not a valid topic.
     const isBroadcast = findTopicError(topic) !== undefined;
     const topics = isBroadcast ? parsePattern(topic).map(({ text }) => toSampleTopic(text)) : [topic];
     if (!topics.some((one) => caller.principal.allows('receive', { topic: one, value }))) {
-      // A broadcast can be wider than the topics of the group.
+      // A broadcast can cover more than the topics of the group, so refusing one does not close the session.
       if (!isBroadcast) session.close(refusal);
-      // The event is not forwarded, because it would close one worker after another.
+      // The event is not forwarded, because the other workers may lack the permission too, and each would be closed.
       throw refusal;
     }
     return toResult(await session.offer({ task: { attempt: 1, topic, headers, value } }));
   };
-  // Forwards an event that the worker never saw. If no member handles it, this throws, for a publisher that waits for
-  // the handler.
+  // Handles a failed delivery. An event that the worker never saw is forwarded to another member. If no member handles
+  // it, this throws, so that a publisher that waits for a confirmation sees the failure.
   const recover = async (event: BusEvent, error: unknown): Promise<void> => {
     if (!isNotExecuted(error)) {
       const why = error === refusal ? 'lacks the permission subscribe for this topic' : 'failed';
@@ -248,6 +261,8 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
     // Events queue in the session, which still sends them during a graceful stop. The subscription's queue would drop
     // them.
     concurrencyMax: session.concurrency + waitingTasksMax + 1,
+    // Internal options of the bus: the handler logs its own failures, and each delivery is wrapped, so that a failed
+    // event can be forwarded unmodified.
     [reportsFailures]: true,
     [aroundDelivery]: (deliver) => async (event) => {
       try {
@@ -268,6 +283,7 @@ function join(parts: SourceParts, session: WorkerSession): WorkSource {
 async function forwardEvent({ host, id }: SourceParts, event: BusEvent): Promise<boolean> {
   const { bus, links } = host.clusterParts;
   const peers = links.links().map(({ peer }) => peer);
+  // Skip nodes of older releases, which cannot restrict an event to one group and would deliver it twice.
   const olderPeers = findMissingCapability(peers, ({ capabilities }) => capabilities.has(groupOnlyCapability));
   const { confirmed, missing } = await bus.bypass.passOn(event, id.name, olderPeers, forwardTimeoutMs);
   if (confirmed.length > 0) return true;

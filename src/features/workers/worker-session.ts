@@ -40,10 +40,11 @@ export interface SessionParts {
   readonly metrics: Metrics;
   readonly id: WorkId;
   readonly user: string;
+  /** Remembers outcomes while their source stores them, so that a worker can repeat its report. */
   readonly pending: PendingOutcomes;
   /**
-   * Charges a value to the login until the returned function is called. Throws if the login has no permission or quota
-   * for it.
+   * Counts the memory of a task's value against the worker's quota, until the returned function is called. Throws if
+   * the worker has no permission or quota for it.
    */
   readonly admit: (value: unknown) => () => void;
   /** Called with the worker's concurrency minus the cancelled tasks that it still holds. */
@@ -70,6 +71,7 @@ type Send = (text: string | Uint8Array) => boolean;
 export const waitingTasksMax = 1024;
 /** Time for which a long poll (`waitMs`) collects further tasks after its first one. */
 const collectMs = 50;
+/** Delay before retrying a write to a worker that reads too slowly. */
 const slowClientPauseMs = 20;
 /** Maximum time that the response to a renewal waits for the progress to be stored. */
 const progressMs = 500;
@@ -92,6 +94,7 @@ const progressMs = 500;
 export class WorkerSession {
   readonly concurrency: number;
   readonly #parts: SessionParts;
+  /** The worker's request. With `waitMs` it is a long poll, and with `limit` it ends after that many tasks. */
   readonly #take: Take;
   /** Tasks that were offered and not sent yet, oldest first. */
   readonly #waiting = new Set<OpenTask>();
@@ -161,6 +164,7 @@ export class WorkerSession {
   async settle(entry: SettleEntry, user: string): Promise<SettledTask> {
     const { id, progress } = entry;
     const isOwn = user === this.#parts.user;
+    // Task number 0 identifies the session itself.
     if (isOwn && entry.stop === true && id === writeWorkId(this.#parts.id, 0)) {
       this.drain();
       return { id, status: 'ok' };
@@ -218,6 +222,7 @@ export class WorkerSession {
       const task: OpenTask = { ...offer, id, end };
       this.#waiting.add(task);
       unlisten = offer.signal && onAbort(offer.signal, (error) => this.#cancel(task, error));
+      // The timer can only be moved to an earlier time, so later tasks do not extend the long poll.
       if (this.#take.waitMs !== undefined) this.#poll.set(this.#parts.clock.now() + collectMs);
       if (this.#offerCount === this.#take.limit) this.drain();
       this.#wake?.();
@@ -227,6 +232,7 @@ export class WorkerSession {
     return outcome;
   }
 
+  /** Returns the function that releases the task's quota, or `undefined` if the session cannot accept the task. */
   #admit({ task }: Offer): (() => void) | undefined {
     try {
       return this.isOpen ? this.#parts.admit(task.value) : undefined;
@@ -279,6 +285,7 @@ export class WorkerSession {
   #expire(task: OpenTask): void {
     const { logger, user, id } = this.#parts;
     const error = new ClusterError('link-lost', `the worker has not renewed its lease of ${this.#take.leaseMs} ms`);
+    // Log only the first expired lease of a session.
     if (this.#failure?.code !== error.code) {
       logger.warn('a worker has lost a lease: check that it runs, or raise lease', { user, work: id.name });
     }

@@ -25,7 +25,7 @@ export interface CommandRuntime {
   readonly variable: (name: string) => string | undefined;
   /** The user of the shell, or else of the process. */
   readonly findUser: () => string | undefined;
-  /** The flags with a value, in the order in which they were typed. */
+  /** The flags that have a value, in the order in which the user typed them. */
   readonly typed: readonly { readonly flag: string; readonly text: string }[];
 }
 
@@ -66,7 +66,7 @@ export interface CommandCallOptions {
 /** The facilities of a command while it is connected to a node. */
 export interface GuestCommandRuntime extends NodeCommandRuntime {
   readonly guest: GuestNode;
-  /** Calls a method. If no node has the service, fails with the service's `absent` error. */
+  /** Calls a method. If no node has the service, fails with the error that the service declares for that (`absent`). */
   readonly call: <W extends Wire>(wire: W, input: WireInput<W>, options?: CommandCallOptions) => Promise<WireOutput<W>>;
   /** Calls a stream method, without a deadline. */
   readonly follow: <W extends Wire>(wire: W, input: WireInput<W>) => AsyncIterable<WireOutput<W>>;

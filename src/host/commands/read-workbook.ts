@@ -36,6 +36,7 @@ export interface ChosenSheet {
 const exactMax = 1e15;
 /** Matches the cell type `d`, in which Strict Open XML stores dates as ISO 8601 strings. */
 const dateType = /\st=["']d["']/;
+/** Matches a cell with content, and captures its tag name, attributes and content. */
 const filledCell = /<((?:\w+:)?c)(\s[^>]*)(?<!\/)>(.*?)<\/\1>/gs;
 /**
  * Matches an empty row. LibreOffice can write thousands of them at the end of a sheet. The library then copies a
@@ -46,6 +47,7 @@ const emptyRow = /<((?:\w+:)?row)\b[^>]*(?:\/>|(?<!\/)>(?:\s*<(?:\w+:)?c\b[^>]*\
 const paddedMark = '\x16';
 /** Matches one token of a number format such as `00000` or `"SN"000-000`: a digit placeholder or a literal. */
 const formatPart = /"[^"]*"|\\.|[0# ()-]/g;
+/** Matches an ISO 8601 time without a zone as the content of an element. */
 const localTime = /(>\d{4}-\d\d-\d\dT[\d:.]+)</;
 
 /** Says whether a file begins like `.xlsx`, which is a ZIP archive. */
@@ -95,7 +97,8 @@ function toCell(cell: unknown): SheetCell {
 export function sheetToCsv(rows: SheetRows, isValue: readonly boolean[] = []): Uint8Array {
   const quote = (cell: SheetCell, at: number): string => {
     const text = typeof cell === 'string' ? cell : cell[isValue[at] === true ? 'digits' : 'shown'];
-    // As in a CSV file, `#N/A` marks a missing reading.
+    // `badCellMark` begins the description of an error cell. The error `#N/A` marks a missing reading, as in a CSV
+    // file.
     if (isValue[at] === true && text.startsWith(badCellMark) && text.includes('the error #N/A')) return '""';
     return `"${text.replaceAll('"', '""')}"`;
   };
@@ -132,7 +135,8 @@ function readPaddingFormats(styles: Uint8Array = new Uint8Array()): readonly (re
 
 /**
  * The library returns error cells and formulas without a result as empty, and ignores zero padding. This rewrites such
- * cells as marked strings.
+ * cells as strings that begin with `badCellMark` or `paddedMark`. In the XML of a cell, `t` is its type, `s` its style,
+ * `r` its address, `v` its value and `f` its formula.
  */
 function fixCells(xml: Uint8Array, formats: readonly (readonly string[] | undefined)[]): Uint8Array {
   const fix = (cell: string, tag: string, attributes: string, content: string): string => {

@@ -3,7 +3,7 @@ import { readMachineMs } from '../../base/time/cautious-time.js';
 import { type Finding, warnUnless } from './finding.js';
 import { invokeOnNode, type OperationsCaller, type OperationsTarget } from './operations-contract.js';
 
-/** Compares the clock of a node with this one. */
+/** The clock check of `scalebus doctor`: compares the system clock of a remote node with that of this machine. */
 export async function checkClock(clock: Clock, caller: OperationsCaller, target: OperationsTarget): Promise<Finding> {
   const { node } = target;
   const before = readMachineMs(clock);

@@ -4,7 +4,7 @@ import type { FeatureHost } from '../feature.js';
 import { drain } from './drain.js';
 import type { NodeCondition, OperationsMethods } from './operations-contract.js';
 
-/** The methods that need the registry or a data directory. */
+/** The methods that need the registry or a data directory, and that are therefore implemented elsewhere. */
 type StateMethod =
   | 'voters'
   | 'addVoter'
@@ -16,7 +16,11 @@ type StateMethod =
   | 'readBackup'
   | 'endBackup';
 
-/** The handlers that need no feature. A node of `scalebus/core` has them too. */
+/**
+ * Creates the handlers of the operations service, which serves operator commands such as `drain`, `doctor` and `bench`.
+ * These need no feature, so a minimal node (`scalebus/core`) has them too. `readCondition` returns the state that an
+ * operator must know before a drain or a backup.
+ */
 export function createCommonHandlers(
   node: FeatureHost,
   readCondition: () => NodeCondition | Promise<NodeCondition>,
@@ -26,9 +30,11 @@ export function createCommonHandlers(
     metricLines: async (share) => (await import('../../io/metrics/metrics-page.js')).readMetricLines(node.parts, share),
     examine: async () => (await import('./examine-node.js')).examineNode(node, await readCondition()),
     drain: (request, { signal }) => drain(node, request, signal),
+    // `weakPoints` are single points of failure, `concerns` are warnings, and `notices` announce future failures.
     weakPoints: () => healthOf(node).weakPoints(),
     concerns: () => healthOf(node).examine(),
     notices: () => healthOf(node).notices(),
+    // Makes the gossip port echo these bytes when they arrive, to test that it is reachable.
     expectDatagram: (bytes) => node.clusterParts.ports.datagrams.expect(bytes),
     sendLoad: async (request, { signal }) => (await import('./node-load.js')).sendLoad(node, request, signal),
     echo: (bytes) => bytes,

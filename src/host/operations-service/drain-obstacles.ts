@@ -33,8 +33,11 @@ export async function findDrainObstacles(
     try {
       const condition = await fetchCondition(caller, name);
       unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
+      // `needed` lists the nodes that the queried node depends on, each with the reason why it must not stop.
       for (const { node, reason } of condition.needed ?? []) if (node === drained) unsettled.push(reason);
       if (name !== drained && condition.isNextToStop) rivals.push(name);
+      // A *voter* replicates the registry by Raft. A voter returns the addresses of all of them in `voters`.
+      // `unreached` has those that it cannot connect to.
       votes.set(name, condition.voters);
       for (const address of condition.unreached ?? []) unreached.add(address);
     } catch (error) {
@@ -55,7 +58,7 @@ export async function findDrainObstacles(
  * Whether the registry would lose its majority without the drained voter, whose list of voters is `own`. `lists` has
  * the list of each node that has responded, and `unreached` counts the voters among them that other voters cannot
  * reach. Nodes with a different list do not count, since a removed voter may not know of its removal. With fewer than
- * three voters, waiting would not help.
+ * three voters, or with a majority that is already lost, waiting would not help.
  */
 function isVoteNeeded(own: readonly string[], lists: readonly NodeCondition['voters'][], unreached: number): boolean {
   const present = lists.filter((list = own) => list.join() === own.join()).length;

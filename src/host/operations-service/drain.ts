@@ -13,7 +13,8 @@ import { perNode } from '../host-of.js';
 import { evacuationsOf } from '../node-modules.js';
 
 /**
- * The drain state of a node. `claims` has an entry for each drain request that has announced that this node stops next.
+ * The drain state of a node. `claims` has a token for each pending drain request that has announced that this node
+ * stops next. Other nodes see that through `isNextToStop`, and delay their own drains.
  */
 const drainsOf = perNode('drains', () => ({ isDrained: false, claims: new Set<object>() }));
 
@@ -57,6 +58,7 @@ export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: A
 async function moveClients(node: HostNode, untilMs: number): Promise<void> {
   const { clock, logger } = node.parts;
   const moveMs = 0.75 * (untilMs - clock.now());
+  // Each module with clients, such as the MQTT broker, has registered an `evacuate` function that moves them.
   const moving = moveMs > 0 ? [...evacuationsOf(node)].flatMap((evacuate) => evacuate(moveMs) ?? []) : [];
   if (moving.length === 0) return;
   // Failures are ignored here, because stopping the node waits for the same work and reports them.
@@ -87,12 +89,15 @@ async function awaitTurn(
   let isNext = false;
   while (node.state === 'running') {
     const instances = node.rpc.instances(operationsContract.name);
+    // `unsettled` describes problems of the cluster, such as missing replicas. `rivals` are the other nodes that have
+    // announced a drain.
     const { unsettled, rivals } = await findDrainObstacles(node.rpc, node.name, node.members(), instances);
     signal?.throwIfAborted();
     const reasons = obstaclesToText({ unsettled, rivals });
     if (isNext && reasons === '') return;
     isNext = unsettled.length === 0 && rivals.every((name) => name > node.name);
     announce(isNext);
+    // Nothing is in the way, so confirm that immediately with a second query, now that the announcement is visible.
     if (reasons === '') continue;
     if (clock.now() >= untilMs) {
       throw new ClusterError('unavailable', `${node.name} keeps running, because ${reasons}`);

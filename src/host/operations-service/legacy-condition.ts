@@ -32,7 +32,10 @@ export async function fetchCondition(
   return { ...condition, unsettled, isCorrected: partitioned.length > 0 };
 }
 
-/** Calls the service by name, because `scalebus/core` supports draining too and must not load the streams feature. */
+/**
+ * Calls the streams service by name instead of importing its contract, because a minimal node (`scalebus/core`) can be
+ * drained too and must not load the streams feature.
+ */
 function listStreams(caller: OperationsCaller, node: string): Promise<readonly StreamReplicas[]>;
 function listStreams(caller: OperationsCaller, node: string): Promise<unknown> {
   return caller.invoke('scalebus.stream-access', 'list', undefined, { node, timeoutMs });

@@ -29,6 +29,7 @@ async function repeat(clock: Clock, { durationMs, concurrency, stepSize, step }:
       await step();
       if (count % stride === 0) samples.push(clock.now() - before);
       count += 1;
+      // Bound the memory: when the samples are full, keep every second one, and sample half as often from now on.
       if (samples.length >= samplesMax) [samples, stride] = [samples.filter((_, at) => at % 2 === 0), stride * 2];
     } while (clock.now() - startedAt < durationMs);
   };

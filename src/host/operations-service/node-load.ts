@@ -1,3 +1,5 @@
+/** The two sides of `scalebus bench`, which measures events or calls between two nodes. */
+
 import { onAbort } from '../../base/abort-listener.js';
 import { ClusterError } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-checks.js';
@@ -36,14 +38,17 @@ async function sendEvents(
   let sent = 0;
   const step = async (): Promise<void> => {
     signal.throwIfAborted();
+    // Each step is a batch whose last event is confirmed, which limits the number of events in flight.
     for (let count = 1; count < inFlight; count += 1) bus.publish(topic, payload);
     sent += inFlight;
     const { nodes, missing } = await bus.publishConfirmed(topic, payload);
     if (nodes === 0 || missing.length > 0) throw new ClusterError('unavailable', `${to} does not confirm its events`);
   };
   try {
+    // The first item means that the receiver has subscribed.
     await counts.next();
     const result = await measureLoad(parts.clock, { durationMs, concurrency: 1, stepSize: inFlight, step });
+    // The value `true` ends the benchmark, and makes the receiver send its count.
     bus.publish(topic, true);
     const arrived: unknown = (await counts.next()).value;
     if (arrived === sent) return result;

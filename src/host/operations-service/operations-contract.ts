@@ -1,3 +1,9 @@
+/**
+ * The contract of the operations service, through which commands such as `scalebus drain`, `backup`, `doctor` and
+ * `bench` reach a node. A *drain* moves the work of a node to the others and stops it. A *voter* is a node that
+ * replicates the embedded registry, the cluster's consistent store, by Raft.
+ */
+
 import { call, defineService, type MethodInput, type MethodOutput, stream } from '../../cluster/rpc/contract.js';
 import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
 import type { Finding } from './finding.js';
@@ -28,7 +34,7 @@ export interface NodeCondition {
   readonly voters?: readonly string[];
   /** True if the node uses the embedded registry. Releases up to 0.2.0 omit this field, `unserved` and `isWorking`. */
   readonly needsVoters?: boolean;
-  /** The data that waits for absent nodes, such as `stream orders (on c)`. */
+  /** Descriptions of the data that is unavailable until absent nodes return, such as `stream orders (on c)`. */
   readonly unserved?: readonly string[];
   /** False if a warning reports that work has stopped, such as the recording of a stream. */
   readonly isWorking?: boolean;
@@ -118,12 +124,17 @@ export const operationsContract = defineService('scalebus.operations', {
     removeVoter: call<string, readonly VoterRow[]>(),
     /** Responds when the node begins to stop. */
     drain: call<DrainRequest>(),
+    // Reports what would be lost with an absent node, and optionally declares it lost.
     lose: call<LossRequest, LossReport>({ idempotent: true }),
     /** Takes the name of an absent node, and returns the data on this node that waits for it. */
     waitsFor: call<string, readonly string[]>({ idempotent: true }),
+    // Returns the single points of failure. `concerns` returns the warnings, and `notices` the failures that are
+    // imminent.
     weakPoints: call<void, readonly WeakPoint[]>({ idempotent: true }),
     concerns: warningsWire.method,
     notices: noticesWire.method,
+    // Pauses writes until `resumeWrites`, and lists the files to read. The string in the backup methods is the backup's
+    // id.
     beginBackup: call<string, readonly BackupFile[]>(),
     resumeWrites: call<string>(),
     readBackup: call<BackupRead, Uint8Array>({ idempotent: true }),

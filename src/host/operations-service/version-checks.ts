@@ -25,7 +25,8 @@ export function compareVersions(instances: readonly Pick<VersionSource, 'node' |
     const version = versionToText(readVersion(instance));
     groups.set(version, [...(groups.get(version) ?? []), instance.node]);
   }
-  // Sorted, so that all seeds produce the same finding, which is then printed only once.
+  // Sorted, so that every node that `scalebus doctor` queries produces the same finding, which is then printed only
+  // once.
   const parts = [...groups].map(([version, names]) => `${version} on ${namesToText(names.toSorted())}`).toSorted();
   return warnUnless(
     groups.size <= 1,

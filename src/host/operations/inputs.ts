@@ -9,6 +9,10 @@ import { textToTime, timeFromNow } from '../../base/date-text.js';
 import { readPairs } from '../commands/read-pairs.js';
 import { isRecord } from '../../config/field-errors.js';
 
+/**
+ * The type of `F` with a description. A field accepts a `Given` value and yields a `Resolved` one. Its `Presence` says
+ * whether it is required, optional or has a default.
+ */
 type Described<F extends Field, Is extends Presence = PresenceIn<F>> = Field<Given<F>, Resolved<F>, Is>;
 type Text<Is extends Presence> = Field<string, string, Is>;
 

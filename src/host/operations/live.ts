@@ -67,7 +67,7 @@ export function toMessageEnds(name: string): JsonAffixes {
   return [`event: ${name}\ndata: `, '\n\n'];
 }
 
-/** Returns the fields of an error that are sent to a client. */
+/** Returns the fields of an error that are sent to a client. `ran` says whether the failed request was executed. */
 export function errorToBody(error: unknown): Pick<ClusterError, 'code' | 'message' | 'details' | 'ran'> {
   const { code, message, details, ran } = ClusterError.from(error, 'internal');
   // A local handler can put anything in `details`, such as a circular object.

@@ -1,9 +1,9 @@
 /**
  * An *operation* is one request that people and tools can make to a feature, such as showing a bridge. Its declaration
- * (`operation.ts`) yields an HTTP endpoint of the console, a command, a permission check and an audit entry.
+ * (`operation.ts`) yields an HTTP endpoint of the web console, a command, a permission check and an audit entry.
  *
- * This file has what its handler gets for one HTTP request to the console: the caller, the node, and the means to
- * call built-in services. An area is a part of the console, such as `devices`, for which an account has the `view` or
+ * This file has what its handler gets for one HTTP request to the console: the caller, the node, and the means to call
+ * built-in services. An *area* is a part of the console, such as `devices`, for which an account has the `view` or
  * `manage` permission.
  */
 import type { HeldItems, RetainedItems } from '../../cluster/access/held-items.js';

@@ -141,7 +141,10 @@ interface Declaration<Http, S extends Shape, W, Result, Cli> extends OperationIn
   readonly cli?: Cli;
 }
 
-/** Requires `send` or `answer` if the method's input differs from that of the endpoint or command. */
+/**
+ * Makes a declaration fail to compile if the default handler cannot serve it. Without a `wire` it needs `answer`. It
+ * needs `send` or `answer` if the method's input differs from that of the endpoint.
+ */
 type Complete<S extends Shape, W, Http> = W extends Wire
   ? ResolvedShape<S> extends WireInput<W>
     ? unknown
@@ -182,6 +185,7 @@ export function defineOperation<
     Result,
     PlainCommand<Usage, Flags, ArgumentsOf<Usage> & ResolvedShape<Flags>, W>
   > &
+    // A command with flags of its own needs its own `send`.
     NoInfer<Complete<S, W, Http> & (S extends Flags ? unknown : { readonly cli: { readonly send: unknown } })>,
 ): TypedOperation<Http, GivenShape<S>, Result, W>;
 export function defineOperation(

@@ -40,9 +40,9 @@ export async function takeRows<Row>(items: AsyncIterable<Row> | Iterable<Row>, r
 const writtenPages = new WeakMap<object, string>();
 
 /**
- * Like `takeRows`, for rows of any size. Each row is serialized once, while its source still accounts for its memory;
- * `findPageJson` returns the result. When the byte limit is reached, it does not read another row to see whether there
- * is one.
+ * Like `takeRows`, for rows of any size. Each row is serialized as soon as it is read, while the source of `items`
+ * still counts its memory against a quota, and `findPageJson` returns the JSON of the page. When the byte limit is
+ * reached, `hasMore` is true without a check, because that would read another large row.
  */
 export async function takeHeavyRows<Row>(
   clock: Clock,

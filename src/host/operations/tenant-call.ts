@@ -22,9 +22,9 @@ export interface TenantCall<Input, Output> {
 }
 
 /**
- * How an operation isolates tenants. `by-view` means that it needs no translation of its own, because it has no method:
- * it uses only the bus and the methods of other operations, which the tenant's view of the node translates, and what
- * belongs to its caller.
+ * How an operation isolates tenants. `by-view` is for an operation without an RPC method of its own, which needs no
+ * translation. Its handler uses only the caller's own data, the bus and the methods of other operations. It reaches the
+ * last two through a view of the node that already translates them for the tenant.
  */
 export type TenantRule<Input, Output> = 'by-view' | TenantCall<Input, Output>;
 

@@ -34,6 +34,7 @@ type Announced = 'keys' | 'converted' | 'used';
 
 /** What this node knows about the data keys of one member. */
 interface MemberKeys {
+  /** Identifies one start of the member. */
   readonly epoch: number;
   /** The member's key ids; empty if it has none. `undefined` until it has had a link or has gossiped a key. */
   readonly ids: readonly string[] | undefined;
@@ -71,6 +72,7 @@ export class KeyAgreement implements KeyChoice {
   #announcedUse: { readonly key: string; readonly registration: ServiceRegistration } | undefined;
   /** The key of the last value that this node has encrypted or decrypted. It is persisted across restarts. */
   #used: string | undefined;
+  /** True if `#used` has been written to disk. */
   #isUsedStored: boolean;
   /**
    * The key of the last completed conversion. That conversion may have found no secrets, so this key is not announced
@@ -91,6 +93,8 @@ export class KeyAgreement implements KeyChoice {
     // Gossip the key id only if gossip is encrypted. Otherwise an eavesdropper could test guesses of the key against
     // its id.
     if (host.clusterParts.membership.keyRing === undefined) return;
+    // Gossip carries a small digest per member, whose `hash` here is the key id. `own` supplies this node's digest, and
+    // `heard` receives that of another member.
     const digest = { revision: 0, hash: Number.parseInt(ids[0] ?? '', 16) };
     host.clusterParts.membership.attachDigest(contract.name, {
       own: () => digest,
@@ -100,8 +104,8 @@ export class KeyAgreement implements KeyChoice {
 
   /**
    * Returns the newest key that all members have. If there is none, falls back to a key that some member has already
-   * used, so that a member without a key cannot bring plain text back. If this node does not have that key, `seal`
-   * fails. Logs a warning if there is no key to use.
+   * used, so that a member without a key cannot bring plain text back. If this node does not have that key, encrypting
+   * with it fails. Returns `undefined`, and logs a warning, if there is no key to use.
    */
   keyToWrite(): string | undefined {
     const members = this.#keysOfMembers();
@@ -170,6 +174,10 @@ export class KeyAgreement implements KeyChoice {
     return isMissingOnMember ? undefined : key;
   }
 
+  /**
+   * Updates `#members`, and returns the key ids of each current or recently departed member. A linked member that has
+   * announced nothing has no keys.
+   */
   #keysOfMembers(): ReadonlyMap<string, MemberKeys['ids']> {
     const { membership, links } = this.#host.clusterParts;
     const atMs = this.#host.parts.clock.now();
@@ -211,6 +219,7 @@ export class KeyAgreement implements KeyChoice {
     return this.#host.clusterParts.rpc.register(contract, { ids: () => this.#ids }, { id, tags: { value } });
   }
 
+  /** Returns, for every current member, the value that it has announced under this id, if any. */
   #read(id: Announced): ReadonlyMap<string, string | undefined> {
     const instances = this.#host.clusterParts.rpc.instances(contract.name).filter((one) => one.id === id);
     const values = new Map(instances.map(({ node, epoch, tags }) => [`${node} ${epoch}`, tags['value']]));

@@ -65,8 +65,9 @@ export class SecretConverter {
   #wasConverted = false;
   #isRunning = false;
   /**
-   * True if the node has a single key, and has seen no sign of a secret without it since it started empty or last
-   * completed its work. Waiting is then no risk, and raises no warning.
+   * True if the node has a single key, and nothing suggests that any secret is not encrypted with it. That holds after
+   * a start without data or after a completed conversion, until an old value is seen. While it is true, a round that
+   * merely waits raises no warning.
    */
   #isClean: boolean;
   /**
@@ -83,6 +84,7 @@ export class SecretConverter {
     this.#erased = erased && bytesToText(erased);
     // A node of `scalebus/core` has no feature that could hold a secret.
     const isCore = host.environment.hostTags?.[coreTag.name] === coreTag.value;
+    // These two tables exist even on a new node, and hold no secrets.
     const isEmpty =
       isCore || [...(host.storage?.state.tables() ?? [])].every((name) => name === clockTable || name === joinTable);
     this.#isClean = (isEmpty || this.#erased === parts.key) && parts.keys.ids.length === 1;
@@ -120,12 +122,17 @@ export class SecretConverter {
     this.#isRunning = false;
   }
 
+  /**
+   * Performs the steps of one round. Returns the first obstacle, or `undefined` if all are complete. In its messages,
+   * "they" are the secrets of this node, which are the subject of the warning.
+   */
   async #advance(): Promise<Obstacle | undefined> {
     const { agreement, key } = this.#parts;
     const wasConverted = this.#wasConverted;
     this.#wasConverted = false;
     agreement.store();
     const others = agreement.findOthers();
+    // A member that has had another key for two rounds may have stored secrets without this node's key.
     if (others.different.length > 0 && this.#neededOperator) this.#isClean = false;
     const disagreement = findDisagreement(key, others);
     if (disagreement !== undefined) {
@@ -208,6 +215,9 @@ export class SecretConverter {
     });
   }
 
+  /**
+   * Updates the metric, and raises or clears the health warning. Any remedy other than `waitRemedy` needs an operator.
+   */
   #report(obstacle: Obstacle | undefined): void {
     const { metrics } = this.#host.parts;
     secretMetrics.encrypted.in(metrics, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);

@@ -56,9 +56,12 @@ export interface LaneEncoder {
    * `invalid-value`, the caller removes what was written.
    */
   encodeInto?(value: unknown, writer: ByteWriter): void;
-  /** Optional: like `encode`, but the next call may overwrite a result of up to `lentBytesMax`. */
+  /** Optional: like `encode`, but avoids a copy. The next call may overwrite a result of up to `lentBytesMax` bytes. */
   encodeLent?(value: unknown): Uint8Array;
-  /** Optional: true if a lane may send the built-in MessagePack with records in place of the result of `encode`. */
+  /**
+   * Optional: true if the peers can also decode a value that the built-in MessagePack codec has encoded with its record
+   * extension. A lane may then send such bytes in place of the result of `encode`.
+   */
   readonly takesPacked?: boolean;
 }
 

@@ -18,7 +18,10 @@ const markBytes = Uint8Array.of(0x92, 0xa0 + mark.length, ...textToBytes(mark));
 /** Maximum number of class names to warn about. A peer chooses the names, so they must be limited. */
 const warnedNamesMax = 256;
 
-/** A `Replacer` that puts registered instances into envelopes, and converts the others. */
+/**
+ * Replaces a class instance during encoding. A registered one is put into an envelope, and any other becomes plain
+ * data.
+ */
 export function wrapInstance(value: object): unknown {
   const registered = findClassOf(value);
   const data = encodeInstance(value);

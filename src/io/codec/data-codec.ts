@@ -35,8 +35,8 @@ export function toEncodable(value: unknown, replace: Replacer = encodeInstance):
   } catch {
     // A getter or `toJSON` threw. The search below reports it.
   }
-  // Search without envelopes, which would appear in the path. If that finds no error, their extra nesting levels were
-  // the cause.
+  // The value is not data, so find the path of the bad part. The search runs without envelopes, which would appear in
+  // that path. If it finds nothing, the extra nesting levels of the envelopes were the cause.
   const problem = findDataError(value, replace === wrapInstance ? encodeInstance : replace);
   throw dataError(problem ?? { path: '', why: 'it is nested too deeply, or changes while it is read' });
 }
@@ -59,8 +59,8 @@ export function countConversions(): number {
 }
 
 /**
- * `toEncodable` for the MessagePack of nodes and streams, which also wraps registered classes and enforces `fieldsMax`.
- * `check` MUST call `checkWidth`.
+ * Like `toEncodable`, for the MessagePack that nodes exchange and streams store. It also wraps registered classes and
+ * enforces `fieldsMax`. `check` is called for fields that may exceed that limit, and MUST call `checkWidth`.
  */
 export function toPackable(value: unknown, check: CheckWide = checkWidth): unknown {
   try {
@@ -71,6 +71,7 @@ export function toPackable(value: unknown, check: CheckWide = checkWidth): unkno
   }
   conversionCount += 1;
   const own = toEncodable(value, wrapInstance);
+  // The result is known to be data. This second traversal is only for `check`, which throws for oversized objects.
   isData(own, 0, check);
   return own;
 }

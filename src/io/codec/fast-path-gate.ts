@@ -21,4 +21,5 @@ export class FastPathGate {
   }
 }
 
+/** After too many failures, the fast path is tried only for every nth value. */
 const probeInterval = 16;

@@ -18,7 +18,12 @@ import { wasWide } from './wide-objects.js';
 
 /** Steps per chunk. Writing a chunk takes a few milliseconds. */
 const stepsPerChunk = 16_384;
+/** The higher threshold for responses. See `writeResponseJson`. */
 const responseSteps = 4 * stepsPerChunk;
+/**
+ * The cost model: the extra steps for each object or array, how many characters or bytes make one step, and the steps
+ * for each byte of a typed array that `JSON.stringify` writes as a field with its index.
+ */
 const [nestedSteps, charactersPerStep, bytesPerStep, stepsPerNumberedField] = [2, 16, 3, 4];
 /** Nesting limit, deeper than any valid data. Anything below it is passed to `toJson`, which detects cycles. */
 const depthMax = 100;
@@ -174,6 +179,7 @@ class Chunk {
     if (Array.isArray(value)) {
       for (let at = 0; at < value.length; at += 1) if (!this.add(value[at], depth + 1)) return false;
     } else if (isPlainObject(value)) {
+      // `wasWide` recognizes an object that is already known to have very many fields, so it need not be enumerated.
       if (wasWide(value)) return this.#addTooMuch();
       for (const name in value) {
         this.#left -= 1 + name.length / charactersPerStep;
@@ -202,7 +208,10 @@ class Chunk {
   }
 }
 
-/** How the members of a list or an object are counted and written. */
+/**
+ * How the members of a list or an object are written. `toName` returns the JSON before a member's value, and `join`
+ * builds a container from a batch of members.
+ */
 interface Form<Member> {
   readonly ends: JsonAffixes;
   readonly toValue: (member: Member) => unknown;
@@ -244,6 +253,8 @@ function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, output
     }
     flush();
     yield;
+    // The member did not fit into the rest of the last chunk. If it does not fit into an empty one either, write it
+    // alone.
     if (chunk.add(member, depth)) members.push(member);
     else {
       const value = form.toValue(member);

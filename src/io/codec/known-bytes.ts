@@ -22,8 +22,8 @@ const generationBytes = 33_554_432;
 /** Maximum number of other values in a message that contains a known value. */
 const messagePartsMax = 256;
 /**
- * Number of consecutive misses after which the cache is cleared. A search takes longer than encoding a small value, and
- * a program may hold on to a known value forever.
+ * Number of consecutive misses after which the cache is cleared. A search takes longer than encoding a small value, so
+ * a known value that a program holds forever must not slow down all later encoding.
  */
 const searchesMax = 2_000_000;
 
@@ -63,10 +63,11 @@ export function isHeavyString(value: unknown): value is string {
 
 /**
  * Caches the bytes of a heavy value that was just decoded or encoded, so that `packKnown` need not encode it again.
- * Bytes that depend on definitions sent earlier on one connection are not cached.
+ * Bytes that depend on key lists sent earlier on one connection are not cached.
  *
- * `bytes` MUST NOT change until this task has finished. They may change afterwards only if `isLent`, which makes a
- * copy. If user code may have access to the value, `before` MUST be its snapshot from before it was encoded.
+ * `bytes` MUST NOT change until this generator has finished. If they may change afterwards, the caller sets `isLent`,
+ * and they are copied. If user code may have access to the value, `before` MUST be its snapshot from before it was
+ * encoded.
  */
 export function* rememberBytes(
   value: unknown,
@@ -92,6 +93,7 @@ function rememberString(text: string, bytes: Uint8Array): void {
   searchWhileAlive(bytes);
 }
 
+/** Enables the search of `packKnown` until `key` is garbage collected. */
 function searchWhileAlive(key: object): void {
   liveCount += 1;
   searchesLeft = searchesMax;
@@ -155,6 +157,7 @@ class Search {
     return this.#visit(message, 0) ? this.#found : undefined;
   }
 
+  /** Returns false if the message is too large or has a part that rules out the cached bytes. */
   #visit(value: unknown, depth: number): boolean {
     this.#left -= 1;
     if (this.#left < 0 || depth >= dataDepthMax) return false;
@@ -170,6 +173,7 @@ class Search {
     if (Array.isArray(value)) {
       for (let at = 0; at < value.length; at += 1) if (!this.#visit(value[at], depth + 1)) return false;
     } else if (Object.getPrototypeOf(value) === Object.prototype) {
+      // An object that is known to have thousands of fields would be slow even to enumerate.
       if (wasWide(value)) return false;
       for (const key in value) {
         const field = Object.getOwnPropertyDescriptor(value, key);

@@ -18,6 +18,7 @@ const layoutsMax = 16;
  */
 const firstMisses = 64;
 const missesMax = 0x1_0000;
+/** Larger or more deeply nested values get no compiled reader. */
 const valueBytesMax = 2048;
 const depthMax = 8;
 
@@ -47,7 +48,8 @@ export class LayoutDecoder {
 
   /** Like `Codec.decode`, for the bytes from `start` to `end`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown {
-    // `RawReader` retains its last input, so large buffers bypass it.
+    // The first byte names the encoding, and `plainByte` is plain MessagePack. The readers retain their last input, so
+    // a buffer above `retainedBytesMax` bypasses `RawReader`, and is released from `LeafReader` below.
     const isRaw = bytes[start] === plainByte && looksLikeBuffer(bytes, start, end) && bytes.length <= retainedBytesMax;
     const raw = isRaw ? this.#raw.read(bytes, start, end) : undefined;
     if (raw !== undefined) return raw;
@@ -100,11 +102,12 @@ class LayoutCompiler {
     );
   }
 
-  /** Returns the expression for the next value. */
+  /** Returns the source expression for the next value, or `undefined` if no reader can be compiled for it. */
   #value(depth: number): string | undefined {
     const reader = this.#reader;
     const { at, view } = reader;
     const kind = view.getUint8(at);
+    // MessagePack types: 0x80 to 0x8f are short maps, 0x90 to 0x9f short arrays, 0xdc is array16 and 0xde is map16.
     const isLong = kind === 0xdc || kind === 0xde;
     if (isLong || (kind >= 0x80 && kind < 0xa0)) {
       reader.at = at + (isLong ? 3 : 1);

@@ -28,6 +28,7 @@ export class LeafReader {
     if (at >= this.end) return undefined;
     const kind = this.view.getUint8(at);
     this.at = at + 1;
+    // The type byte itself holds a small positive integer, a small negative one, or the length of a short string.
     if (kind < 0x80) return kind;
     if (kind >= 0xe0) return kind - 0x100;
     if (kind >= 0xa0 && kind < 0xc0) return this.#string(at + 1, kind - 0xa0);
@@ -78,6 +79,7 @@ export class LeafReader {
         codes[index] = code;
         all |= code;
       }
+      // No byte has its top bit set, so the string is ASCII.
       if (all < 0x80) return String.fromCharCode.apply(undefined, codes);
     }
     const text = bytesToText(bytes.subarray(start, end));
@@ -89,7 +91,10 @@ export class LeafReader {
 /** Reusable arrays of character codes, one for each string length. */
 const codeLists = Array.from({ length: shortStringMax + 1 }, (_, length) => Array.from({ length }, () => 0));
 
-/** Number of fixed bytes that follow each MessagePack type byte. */
+/**
+ * Number of fixed bytes that follow each MessagePack type byte: float64 (0xcb), the integers, and the length of str8
+ * (0xd9).
+ */
 const payloadBytes = new Uint8Array(256);
 payloadBytes.set([8, 1, 2, 4, 0, 1, 2, 4], 0xcb);
 payloadBytes[0xd9] = 1;

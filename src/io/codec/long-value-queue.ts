@@ -42,13 +42,14 @@ export interface QueueDecoder extends Pick<Codec, 'decode'> {
 /** Whether a value from another node is long and self-contained, as values from edges are. */
 export function isLongValue({ bytes, dataStart, dataEnd }: PayloadView): boolean {
   if (dataEnd - dataStart < longValueBytes) return false;
+  // A value that is just a byte array (`looksRaw`) only needs a copy, so it never counts as long.
   return bytes[dataStart] === inlineByte || (bytes[dataStart] === plainByte && !looksRaw(bytes, dataStart, dataEnd));
 }
 
 /**
- * `isLongValue` for the input of a call or request. Later requests can overtake one that is decoded in slices, and a
- * program may rely on their order. So this applies only to an input in the form in which a hub forwards values, or
- * whose headers name an edge or a user.
+ * Like `isLongValue`, for the input of a call or request. Later requests can overtake one that is decoded in slices,
+ * and the cluster's own programs may rely on their order. So only an input from outside the cluster counts as long: one
+ * in the `inlineByte` form, in which a hub forwards values, or one whose headers name an edge (`via`) or a user.
  */
 export function isLongInput(payload: PayloadView, headers: Readonly<Record<string, string>> | undefined): boolean {
   if (!isLongValue(payload)) return false;
@@ -87,7 +88,7 @@ export class LongValueQueue implements ValueQueue {
   add(payload: PayloadView): void {
     const isLong = isLongValue(payload);
     const mustRetain = isLong || !this.#tasks.isEmpty;
-    // `slice` of a Buffer would not copy.
+    // A queued value needs its own copy, unless the payload already owns its bytes. `Buffer.slice` would not copy.
     const bytes = mustRetain && !payload.isOwned ? Uint8Array.prototype.slice.call(payload.data()) : payload.data();
     this.#tasks.add(this.#whileOpen(this.#read(bytes, isLong)), bytes.length);
   }

@@ -86,8 +86,11 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   }
 
   encode(value: unknown): Uint8Array {
+    // A very large value that was recently decoded or encoded may still have its bytes in a cache.
     const known = packKnown(value);
     if (known !== undefined) return known;
+    // `toPackable` validates the value and converts its class instances. It counts each `Map` that it meets, so an
+    // unchanged count means that the value has none, and saves a second traversal.
     const mapCount = countCheckedMaps();
     const own = toPackable(value);
     return countCheckedMaps() === mapCount ? pack(this.#plain, own, plainByte) : this.pack(own);
@@ -101,10 +104,12 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     return (yield* packPlainInSlices(own))?.bytes ?? this.pack(own);
   }
 
+  /** Encodes a value that is already known to be data. */
   pack(value: unknown): Uint8Array {
     return hasMap(value) ? pack(this.#inline, value, inlineByte) : pack(this.#plain, value, plainByte);
   }
 
+  /** Like `pack`, but the result is valid only until the next call. */
   packBriefly(value: unknown): Uint8Array {
     return hasMap(value) ? this.pack(value) : packBriefly(this.#plain, value, plainByte);
   }
@@ -133,8 +138,10 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     const error = this.#scanner.scan(range.bytes, range.start, range.end, mode);
     if (error !== undefined) throw malformed(this.name, error);
     if (!this.#copiesBuffers) return unpack(packr, range);
+    // Report the off-heap bytes that decoding will allocate, so that they are collected early.
     gcTrigger.count(this.#scanner.arrayBytes);
     const value = unpack(packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
+    // An envelope wraps an instance of a registered class.
     return this.#scanner.hasEnvelope ? unwrapInstances(value, this.onUnknownClass) : value;
   }
 }

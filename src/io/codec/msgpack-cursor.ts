@@ -2,6 +2,10 @@ import { bytesToText } from '../../base/text.js';
 import { malformed } from './data-codec.js';
 import { type TokenLayout, tokenToLayout } from './msgpack-scan.js';
 
+/**
+ * For each *token*, the type byte that begins a MessagePack value, what follows it. `valuesPerUnit` is 1 for an array,
+ * 2 for a map, and 0 if the length counts bytes.
+ */
 const layouts = Array.from({ length: 256 }, (_, token): TokenLayout => {
   // One literal gives all layouts the same shape, so V8 reads them faster.
   const { lengthBytes, length, fixedBytes, valuesPerUnit } = tokenToLayout(token);
@@ -75,6 +79,8 @@ export class MsgpackCursor {
       const layout = layouts[token] ?? throwTruncated();
       let { length } = layout;
       for (let index = layout.lengthBytes; index > 0; index -= 1) length = length * 256 + (bytes[at++] ?? 0);
+      // A token completes one value and adds its children. The header of a `Set` completes nothing, because its list
+      // follows.
       if (token !== 0xd4 || bytes[at] !== setType) left += length * layout.valuesPerUnit - 1;
       if (layout.valuesPerUnit === 0) at += layout.fixedBytes + length;
       if (!isWhole) break;

@@ -91,8 +91,8 @@ export function packBare(packr: Packr, value: unknown, writer: ByteWriter): void
 }
 
 /**
- * Appends a long value that is already encoded. It reserves a few more bytes for the end of its block, or the writer
- * would have to grow and copy the value again.
+ * Appends a long value that is already encoded. It reserves a few more bytes for whatever the caller writes next, or
+ * the writer would have to grow and copy the value again.
  */
 export function writePacked(packed: Uint8Array, writer: ByteWriter): void {
   writer.open(packed.length + 16);

@@ -132,6 +132,7 @@ export class SharedEncoder implements LaneEncoder {
     const known = this.#packKnown(value);
     if (known !== undefined) return writePacked(known, writer);
     if (this.#write(value, writer)) return;
+    // A *raw* value is just a byte array.
     if (!isRaw(value)) return this.#packInto(value, writer);
     writeRaw(value, writer);
     this.needed = 0;
@@ -182,8 +183,9 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   /**
-   * Encodes a cached value or a heavy string in a self-contained form. A link then encodes such a string only once, and
-   * its receiver can decode it in slices.
+   * Encodes, in a self-contained form, a huge string or a large value whose bytes are in the cache of `known-bytes.ts`.
+   * Returns `undefined` for all other values. Such a string is then encoded only once, and its receiver can decode it
+   * in slices.
    */
   #packKnown(value: unknown): Uint8Array | undefined {
     const known = isHeavyString(value) ? this.#codec.encode(value) : packKnown(value);
@@ -199,6 +201,7 @@ export class SharedEncoder implements LaneEncoder {
     return bytes;
   }
 
+  /** Validates a value and converts its class instances. Sets `#isWide` if it has an object with very many fields. */
   #check(value: unknown): unknown {
     this.#isWide = false;
     return toPackable(value, this.#checkWide);
@@ -271,6 +274,7 @@ export class SharedDecoder implements LaneDecoder {
   readonly #sizes: number[] = [];
   readonly #shapes: ShapeDecoder[] = [];
   readonly #mode: ScanMode = { records: true, shared: this.#sizes };
+  /** Reads the *tail* of a shape value: its long strings and untyped leaves, which follow the fixed-size part. */
   readonly #tail: TailReader;
   readonly #raw = new RawReader();
   readonly #records: RecordReader;
@@ -306,6 +310,7 @@ export class SharedDecoder implements LaneDecoder {
     return first === shapeMark ? this.#defineShape(reader) : this.#defineRecord(first, reader);
   }
 
+  /** Decodes one value. The readers keep a reference to their input, which is released if it is a large buffer. */
   decode(bytes: Uint8Array, start: number, end: number): unknown {
     if (bytes.length <= retainedBytesMax) return this.#decode(bytes, start, end);
     try {
@@ -363,6 +368,7 @@ export class SharedDecoder implements LaneDecoder {
     return this.#scanner.hasEnvelope ? unwrapInstances(value, this.#codec.onUnknownClass) : value;
   }
 
+  /** Subtracts the estimated heap size of a value from `#heapBytesLeft`, and throws if that is exceeded. */
   #chargeHeap(bytes: Uint8Array, start: number, end: number): void {
     if (this.#heapBytesLeft === undefined) return;
     const form = bytes[start];

@@ -82,6 +82,10 @@ export class MsgpackScanner {
     return undefined;
   }
 
+  /**
+   * Checks a value by its token. These tokens contain a number or a length: integers (below 0x80, and from 0xe0), maps
+   * (0x80), arrays (0x90) and strings (0xa0). With records, 0x40 to 0x7f are record ids instead of integers.
+   */
   #item(token: number): string | undefined {
     if (token < 0x40 || token >= 0xe0) return undefined;
     if (token < 0x80) return this.#mode.records ? this.#record(token & 0x3f) : undefined;
@@ -91,6 +95,10 @@ export class MsgpackScanner {
     return this.#typedItem(token);
   }
 
+  /**
+   * Checks the tokens from 0xc0: nil and booleans (to 0xc3), bin (0xc4), ext (0xc7), numbers (0xca), fixext (0xd4),
+   * strings (0xd9), arrays (0xdc) and maps (0xde).
+   */
   #typedItem(token: number): string | undefined {
     if (token >= 0xca && token <= 0xd3) return this.#skip(numberBytes[token - 0xca] ?? 0);
     if (token >= 0xd4 && token <= 0xd8) return this.#extension(1 << (token - 0xd4));
@@ -191,6 +199,7 @@ export class MsgpackScanner {
     return fields === undefined ? `no record ${id} was defined` : this.#enter(fields);
   }
 
+  /** Checks an extension. Type 0 is `undefined`, 0x72 a record definition and 0x73 a `Set`. */
   #extension(length: number): string | undefined {
     const type = this.#bytes[this.#at++] ?? 0;
     const error = this.#charge(type === 0 ? 0 : builtInCost);

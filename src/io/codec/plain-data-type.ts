@@ -23,11 +23,12 @@ type PlainList<T extends readonly unknown[]> = T[number][] extends T
   ? PlainData<T[number]>[]
   : { [Index in keyof T]: PlainData<T[Index]> };
 
-/** `toJSON` may return `this`. */
+/** The type of a `toJSON` result. One that is `T` itself is mapped by its fields, which ends the recursion. */
 type PlainJson<Json, T> = unknown extends Json ? unknown : Json extends T ? PlainFields<Json> : PlainData<Json>;
 
 type PlainFields<T> = { [Key in keyof T as SentKey<Key, Exclude<T[Key], undefined>>]: PlainData<T[Key]> };
 
+/** `Key` if the field is sent, and `never` for a symbol key or a field that holds a function or a symbol. */
 type SentKey<Key, Field> = Key extends symbol
   ? never
   : unknown extends Field

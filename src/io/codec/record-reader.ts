@@ -20,6 +20,7 @@ export class RecordReader {
   #end = 0;
   #depth = 0;
   #isFailed = false;
+  /** Turns this fast path mostly off while it keeps failing. */
   readonly #gate = new FastPathGate(failuresMax);
   /**
    * All bytes of a short value as one Latin-1 string, created on first use. Slicing it is ten times faster than
@@ -71,6 +72,8 @@ export class RecordReader {
   next(): unknown {
     if (this.#at >= this.#end) return this.#fail();
     const token = this.#bytes[this.#at++] ?? 0;
+    // The token is the MessagePack type byte: a small integer (below 0x40, or from 0xe0), a record (0x40), a map
+    // (0x80), an array (0x90) or a short string (0xa0). Maps are left to the general path.
     if (token < 0x40) return token;
     if (token < 0x80) return this.#object(token - 0x40);
     if (token >= 0xe0) return token - 0x100;

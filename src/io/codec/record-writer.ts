@@ -23,6 +23,7 @@ export class RecordWriter {
   #bytes: Uint8Array = emptyBytes;
   #view: DataView = new DataView(emptyBytes.buffer);
   #at = 0;
+  /** Turns this fast path mostly off while it keeps failing. */
   readonly #gate = new FastPathGate(failuresMax);
 
   /** Adds the next record of the lane. `__proto__` MUST NOT be among its keys. */
@@ -32,8 +33,9 @@ export class RecordWriter {
   }
 
   /**
-   * Appends a value, preceded by its form byte, to `writer`. Returns false, with nothing written, if the value needs
-   * the general path. MUST NOT be called from a getter of a value that is being written.
+   * Appends a value to `writer`, preceded by the byte that names this encoding (`sharedByte`). Returns false, with
+   * nothing written, if the value needs the general path. MUST NOT be called from a getter of a value that is being
+   * written.
    */
   write(value: unknown, writer: ByteWriter): boolean {
     if (this.#records.length === 0 || !this.#gate.isWorthTrying()) return false;
@@ -60,6 +62,7 @@ export class RecordWriter {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
+  /** Commits the bytes up to `#at` to the writer, and makes room for more. That may replace the writer's buffer. */
   #reserve(moreBytes: number): void {
     const writer = this.#writer;
     if (writer === undefined) return;
@@ -68,6 +71,7 @@ export class RecordWriter {
     this.#setBytes(writer.buffer);
   }
 
+  /** Writes one value as MessagePack. Returns false if it needs the general path. */
   #value(value: unknown, depth: number, prediction: Prediction): boolean {
     if (this.#bytes.length - this.#at < smallValueBytes) this.#reserve(smallValueBytes);
     if (typeof value === 'string') this.#string(value);

@@ -52,7 +52,7 @@ export function registerClass<Instance extends object, Data = PlainData<Instance
   if (options.decode === undefined && (options.encode !== undefined || hasToJson(prototype))) {
     throw new ClusterError('invalid-options', `class ${name} has encode or toJSON, so it needs the option decode`);
   }
-  // A hot reload evaluates the same class again.
+  // A hot reload evaluates the same class again, so a class with the same name may replace the registration.
   const owner = byName.get(name)?.className ?? className;
   if (owner !== className) throw new ClusterError('in-use', `the name ${name} is registered for the class ${owner}`);
   const registered: RegisteredClass = { name, className, encode, decode };
@@ -91,6 +91,7 @@ export function encodeInstance(value: object): unknown {
   const registered = findClassOf(value);
   if (registered === undefined) return instanceToData(value);
   const data = registered.encode(value);
+  // An `encode` that returns the instance itself has not converted it, which `notData` reports.
   return data === value ? notData : data;
 }
 

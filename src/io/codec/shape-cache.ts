@@ -19,7 +19,7 @@ export interface ShapeCacheHost {
   define(bytes: Uint8Array): number;
   /** False for a value that must be converted or rejected, which no shape can write. */
   isData(value: unknown): boolean;
-  /** Encodes a value that was checked to be data, in a self-contained form. */
+  /** Encodes a value that was checked to be data, in a form that needs no definitions. */
   pack(value: unknown): Uint8Array;
 }
 
@@ -43,8 +43,10 @@ export class ShapeCache {
   readonly #shapes = new Map<string, KnownShape>();
   /** The numbered shapes for each first key, with recently used ones first. */
   readonly #byFirstKey = new Map<string, KnownShape[]>();
+  /** The shape of the last value that was written. */
   #last: KnownShape | undefined;
   #count = 0;
+  /** Turns the computation of shapes mostly off while it keeps failing. */
   readonly #gate = new FastPathGate(failuresMax);
   #isGenerating = true;
 
@@ -87,6 +89,7 @@ export class ShapeCache {
     return true;
   }
 
+  /** Tries to write a value with one shape. Its writer returns the end offset, or -1 if the value does not fit. */
   #writeAs(shape: KnownShape, value: unknown, writer: ByteWriter): boolean {
     const tail = this.#tail;
     const at = writer.open(shape.bytesMax);
@@ -157,6 +160,7 @@ interface KnownShape {
   readonly write: ShapeWriter;
   /** Maximum number of bytes that the writer stores directly, without the tail. */
   readonly bytesMax: number;
+  /** Number of definitions up to and including that of this shape. */
   readonly definitions: number;
 }
 

@@ -64,7 +64,7 @@ export class TailReader {
   #end = 0;
   #ok = true;
 
-  /** `unpack` reads self-contained bytes, and throws `invalid-value`. */
+  /** `unpack` decodes a nested MessagePack value, and throws `invalid-value`. */
   constructor(unpack: ReadPart<unknown>, toText: ReadPart<string> = readUtf8) {
     this.#unpack = unpack;
     this.#toText = toText;
@@ -153,7 +153,12 @@ export class TailReader {
   }
 }
 
-/** Generates the reader of a validated shape. Throws where code generation is forbidden. */
+/**
+ * Generates the reader of a validated shape. Throws where code generation is forbidden.
+ *
+ * In the generated code, `b` is the bytes, `d` their view, and `s` and `e` the start and end. For string number i, `ni`
+ * is its length column and `qi` its end offset in the run.
+ */
 export function generateReader(shape: ObjectShape): ShapeReader {
   const { leaves, fixedBytes } = layoutOf(shape);
   const stringLeaves = leaves.filter(({ kind }) => kind === 'text');

@@ -24,7 +24,12 @@ import { layoutOf, type LeafKind, type ObjectShape, runStringMax, inTailMark } f
  */
 export type ShapeWriter = (value: unknown, bytes: Uint8Array, at: number, tail: TailWriter) => number;
 
-/** Generates the writer of a shape. Throws where code cannot be generated. */
+/**
+ * Generates the writer of a shape. Throws where code cannot be generated.
+ *
+ * In the generated code, `v` is the value, `b` the output bytes and `d` their view. `p` is the end of the run so far.
+ * For a string, `n` is its length and `or` the bitwise OR of its characters, which is below 256 for Latin-1.
+ */
 export function generateWriter(shape: ObjectShape, number: number): ShapeWriter {
   const { leaves, fixedBytes } = layoutOf(shape);
   const source = new WriterSource(leaves.map(({ offset }) => offset));
@@ -56,7 +61,7 @@ export const anyTag = {
   float: 4,
   /** Varint length, UTF-8. */
   text: 5,
-  /** Varint length, a self-contained value with its form byte. */
+  /** Varint length, then a MessagePack value that needs no definitions. */
   value: 6,
 } as const;
 
@@ -73,7 +78,7 @@ export class TailWriter {
   #viewed: Uint8Array | undefined;
   #view: DataView = this.#number;
 
-  /** `pack` encodes a value that was checked to be data, in a self-contained form. Its result is copied immediately. */
+  /** `pack` encodes a valid value as MessagePack that needs no definitions. Its result is copied immediately. */
   constructor(pack: (value: unknown) => Uint8Array) {
     this.#pack = pack;
   }

@@ -46,12 +46,12 @@ export interface ShapeLayout {
 export const shapesMax = 128;
 
 /**
- * Marker that begins the definition of a shape. The definition of a record begins with its number of keys, which is at
- * most 128.
+ * Marker that begins the definition of a shape. The other kind of definition, a plain list of keys, begins with its
+ * number of keys, which is at most 128.
  */
 export const shapeMark = 255;
 
-/** Size of the header: the form byte and the number of the shape. */
+/** Size of the header: one byte that names this encoding, and one with the number of the shape. */
 export const shapeHeadBytes = 2;
 
 /**
@@ -127,6 +127,7 @@ export function readShape(reader: ByteReader): ObjectShape | undefined {
   return isWhole && typeof node === 'object' && layoutOf(node).leaves.length > 0 ? node : undefined;
 }
 
+/** How many more nodes and key characters a shape may have. */
 interface Budget {
   nodes: number;
   text: number;
@@ -141,6 +142,7 @@ const depthMax = 8;
 
 const columnBytes: Readonly<Record<LeafKind, number>> = { int: 4, float: 8, text: 1, flag: 1, any: 0 };
 
+/** In a definition, the index in this list is the code of a leaf type, and `objectCode` begins a nested object. */
 const leafKinds: readonly LeafKind[] = ['any', 'int', 'float', 'text', 'flag'];
 const objectCode = leafKinds.length;
 

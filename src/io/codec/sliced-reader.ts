@@ -28,6 +28,7 @@ export interface SlicedReaderDeps {
 
 /** Steps per slice, where one step is about the time to read one number. A slice takes two to five milliseconds. */
 const stepsPerSlice = 32_768;
+/** The cost in steps of a container, a field and a leaf that msgpackr decodes, and the string bytes per step. */
 const [nestedSteps, fieldSteps, leafSteps, bytesPerStep] = [4, 6, 24, 8];
 const stringChunkBytes = stepsPerSlice * bytesPerStep;
 const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
@@ -40,6 +41,7 @@ const nested = Symbol('nested');
 const nestedTypes: ReadonlySet<number> = new Set([0x72, 0x73]);
 
 const sizes = new WeakMap<object, number>();
+/** The size of a container is recorded for `findDecodedSize` only from this size on. */
 const recordedBytesMin = 65_536;
 
 /**
@@ -121,6 +123,9 @@ export class SlicedReader {
     const start = this.#at;
     const token = this.#unsigned(1);
     this.#steps += 1;
+    // The token is the MessagePack type byte: an integer (below 0x80, or from 0xe0), a map (0x80), an array (0x90) or a
+    // short string (0xa0). With records, 0x40 to 0x7f are record ids instead of integers. The tokens from 0xdb begin
+    // long strings, arrays and maps.
     if (token < 0x40 || (token < 0x80 && this.#form === plainByte)) return token;
     if (token >= 0xe0) return token - 0x100;
     if (token >= 0xa0 && token < 0xc0) return this.#shortString(token - 0xa0);
@@ -159,6 +164,7 @@ export class SlicedReader {
     return this.#deps.readLeaf({ bytes: this.#bytes, start, end: this.#at });
   }
 
+  /** Reads a record (below 0x80), a long string (0xdb), a record definition or set (0xd4), an array or a map. */
   #nested(depth: number): Sliced<unknown> {
     const token = this.#unsigned(1);
     this.#steps += nestedSteps;
@@ -223,7 +229,8 @@ export class SlicedReader {
 
   *#object(count: number, depth: number): Sliced<unknown> {
     const from = this.#plainAt;
-    // No node writes such an object, and every traversal of it would list all its keys in one blocking step.
+    // With a heap limit, refuse an object with too many fields. No node writes one, and every traversal of it would
+    // list all its keys in one blocking step.
     if (count > fieldsMax && this.#deps.heapBytesMax !== Infinity) throw refuse(`an object has ${count} fields`);
     this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
     if (count > 0 && depth >= dataDepthMax) throw refuse(tooDeep);
@@ -234,12 +241,14 @@ export class SlicedReader {
       object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
+    // Mark an object with thousands of fields, so that later code can avoid listing its keys.
     if (isWideCount(count)) markWide(object);
     return this.#recordSize(object, from);
   }
 
   *#record(keys: readonly string[], depth: number): Sliced<unknown> {
     const from = this.#plainAt;
+    // As a map, the object would have a header of three bytes instead of one, and each key would have a length byte.
     this.#savedBytes += 2;
     this.#enter(keys.length, depth);
     const object: Record<string, unknown> = {};
@@ -277,6 +286,7 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
+    // A set may be the envelope of an instance of a registered class, which is then restored.
     return unwrapSet(this.#recordSize(set, from), this.#deps.onUnknownClass);
   }
 

@@ -32,6 +32,7 @@ export interface PackedPart {
 
 /** Steps per slice, where one step is about the time to write one number. A slice takes two to five milliseconds. */
 const stepsPerSlice = 16_384;
+/** The cost in steps of a container and of a field, and the characters per step. */
 const [nestedSteps, fieldSteps, charactersPerStep] = [2, 2, 16];
 const stringChunkLength = stepsPerSlice * charactersPerStep;
 /** The range of inline record ids. Half of the 64 ids are enough, because an id can be redefined. */
@@ -96,6 +97,10 @@ class SlicedWriter {
   /** Bytes that records have saved, compared with writing the keys of each object. */
   #savedBytes = 0;
   #fits = true;
+  /**
+   * True if the value contains an object with thousands of fields. It is then marked, so that later code can avoid
+   * listing its keys.
+   */
   #hasWide = false;
   readonly #part: PackedPart | undefined;
 
@@ -188,11 +193,13 @@ class SlicedWriter {
   }
 
   #set(set: ReadonlySet<unknown>): Sliced<void> {
+    // msgpackr's extension for a `Set` (0x73), which is followed by the list of its items.
     this.#writer.u24(0xd4_73_00);
     return this.#list(set, set.size);
   }
 
   *#map(map: ReadonlyMap<unknown, unknown>): Sliced<void> {
+    // In the plain form, a decoder would turn the `Map` into an object.
     if (this.#form === plainByte) {
       this.#fits = false;
       return;
@@ -238,6 +245,7 @@ class SlicedWriter {
     const place = this.#defined % recordsMax;
     const id = firstRecordId + place;
     this.#defined += 1;
+    // msgpackr's extension for a record definition (0x72), which is followed by the list of its keys.
     this.#writer.u24(0xd4_72_00 + id);
     this.#head(0x90, 0xdc, keys.length);
     const start = this.#writer.length;
@@ -247,6 +255,7 @@ class SlicedWriter {
 
   *#longString(text: string): Sliced<void> {
     const writer = this.#writer;
+    // A str32 header, whose length is filled in at the end.
     writer.u8(0xdb);
     writer.u32(0);
     const start = writer.length;
@@ -263,6 +272,7 @@ class SlicedWriter {
     writer.patchU16(start - 2, length);
   }
 
+  /** Writes the header of an array or map: the short form, or the token for a 16-bit or 32-bit count. */
   #head(shortToken: number, longToken: number, count: number): void {
     if (count < 16) this.#writer.u8(shortToken + count);
     else if (count < 0x1_0000) this.#writer.u24(longToken * 0x1_0000 + count);

@@ -23,7 +23,7 @@ export class SmallValueWriter {
    * which also reports any error.
    */
   write(value: unknown): Uint8Array | undefined {
-    // A getter of the value may publish another one.
+    // A getter of the value may publish another event, and so call this method while the buffer is in use.
     if (this.#isWriting) return undefined;
     const end = this.#tryValue(value);
     if (end === refused) return undefined;
@@ -34,6 +34,7 @@ export class SmallValueWriter {
 
   #tryValue(value: unknown): number {
     this.#isWriting = true;
+    // The first byte names the encoding: plain MessagePack.
     this.#bytes[0] = plainByte;
     try {
       return this.#value(value, 1, 0);
@@ -45,6 +46,7 @@ export class SmallValueWriter {
     }
   }
 
+  /** Writes a value at `at`, and returns its end offset or `refused`. The largest number takes 9 bytes. */
   #value(value: unknown, at: number, depth: number): number {
     if (at + 9 > bytesMax) return refused;
     if (typeof value === 'number') return this.#number(value, at);
@@ -57,6 +59,7 @@ export class SmallValueWriter {
   }
 
   #fields(fields: Readonly<Record<string, unknown>>, start: number, depth: number): number {
+    // Leave room for a map16 header, which is written once the number of fields is known.
     let at = start + 3;
     let count = 0;
     for (const key in fields) {
@@ -104,6 +107,7 @@ export class SmallValueWriter {
     // 0, 1 or 2, for one, two or four bytes.
     const size = Number(number >= 0x100 || number < -0x80) + Number(number >= 0x1_0000 || number < -0x8000);
     view.setUint8(at, (isUnsigned ? 0xcc : 0xd0) + size);
+    // Write the significant bytes first. The next value overwrites the surplus ones.
     view.setInt32(at + 1, number << (32 - (8 << size)));
     return at + 1 + (1 << size);
   }

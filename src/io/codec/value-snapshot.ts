@@ -4,6 +4,7 @@ import { countSteps, type Sliced } from '../../base/time/slices.js';
 
 /** Steps per slice, where one step is one part of the value. A slice takes two to five milliseconds. */
 const stepsPerSlice = 16_384;
+/** The cost in steps of a container and of copying a byte array, and the copied bytes per step. */
 const [nestedSteps, copySteps, bytesPerStep] = [3, 16, 256];
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -56,6 +57,7 @@ export class ValueSnapshot {
    * getter propagates.
    */
   matches(value: unknown): boolean {
+    // Start at 1, because entry 0 is the size of the one-item list in which `take` wraps the value.
     [this.#numberAt, this.#otherAt] = [1, 0];
     return this.#matches(value);
   }
@@ -89,7 +91,8 @@ export class ValueSnapshot {
   #addContent(part: object, depth: number): number {
     this.#depth = Math.max(this.#depth, depth);
     const bytes = findBytes(part);
-    // `valueOf` of an instance may throw.
+    // Record the length of a byte array, the time of a date, or NaN for a class instance. An instance is not converted
+    // to a number, because its `valueOf` may throw.
     this.#addNumber(bytes?.length ?? (isData(part, 0) ? Number(part) : NaN));
     if (bytes === undefined) return 1;
     this.#others.push(new Uint8Array(bytes));
@@ -144,6 +147,7 @@ export class ValueSnapshot {
       if (key !== others[otherAt++]) return false;
       count += 2;
       const item = fields[key];
+      // Each field has two entries in `numbers`: NaN for its key, and then its value.
       const number = numbers[numberAt + 1];
       numberAt += 2;
       if (typeof item === 'number' && item !== 0 && item === number) continue;

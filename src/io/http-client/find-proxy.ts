@@ -27,6 +27,7 @@ export function urlToProxy(text: string, name: string): HttpProxy {
   }
   const isSecure = url.protocol === 'https:';
   const login = `${url.username}:${url.password}`;
+  // Percent-decode to one character per byte, as `btoa` expects.
   const bytes = login.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)));
   return {
     host: url.hostname.replaceAll(/[[\]]/g, ''),

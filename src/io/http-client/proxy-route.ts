@@ -80,7 +80,8 @@ export class ProxyRoute {
   ): http.ClientRequest {
     const { host, port, isSecure, authorization } = this.#proxy;
     const login = authorization === undefined ? {} : { 'proxy-authorization': authorization };
-    // Node.js would check the proxy's certificate against the header `host`.
+    // Name the proxy explicitly, or Node.js would check its certificate against the header `host`, which names the
+    // target. An IP address is not a valid TLS server name, so it gets none.
     const servername = isIP(host) === 0 ? host : '';
     const all = { ...options, host, port, servername, headers: { ...options.headers, ...login } };
     return (isSecure ? https : http).request(all);

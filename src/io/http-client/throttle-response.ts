@@ -16,6 +16,7 @@ export function throttleResponse(socket: Socket, budget: TurnBudget): void {
       socket.push = push;
       return push(chunk);
     }
+    // Only the first delayed chunk schedules the release. Returning false pauses the socket.
     if (held.push(chunk) > 1) return false;
     void budget.runLater(1, () => {
       socket.push = push;

@@ -19,7 +19,10 @@ export class Latency {
   #exactLeft = 0;
   #skipped = 0;
 
-  /** `open` is called at the first measurement, because a series has many lines and most methods of a node are never called. */
+  /**
+   * `open` is called only at the first measurement. A histogram adds many lines to `/metrics`, and most methods of a
+   * node are never called, so they should not get one.
+   */
   constructor(open: () => Histogram) {
     this.#open = open;
   }
@@ -58,6 +61,7 @@ export class Timing {
   readonly #latency: Latency;
   readonly #clock: Clock;
   readonly #begunAt: MonotonicMs;
+  /** The number of operations that this measurement stands for, or 0 once it has been recorded. */
   #weight: number;
 
   constructor(latency: Latency, clock: Clock, weight: number) {

@@ -43,9 +43,11 @@ export async function readMetricLines(
 ): Promise<readonly FamilyLines[]> {
   if (!(metrics instanceof ProcessMetrics)) return [];
   const label = process === undefined ? '' : `process="${process}"`;
+  // `visit` iterates over items, and yields to the event loop regularly.
   const visit = shareTurns(clock);
-  // Each bridge has its own update, so together they take too long for one turn.
+  // Run the functions that copy the counters of modules to the metrics. There can be too many for one turn.
   await visit(updatesOf(metrics), (update) => update());
+  // Smallest first, so that the space that a family does not use is divided among the larger ones.
   const families = metrics.readers().toSorted((left, right) => left.bytes - right.bytes);
   const written: FamilyLines[] = [];
   let capacity = seriesBytesMax / processes;

@@ -40,6 +40,7 @@ export class ProcessMetrics implements Metrics {
     this.#gauges = new SeriesTable(limits, 1, () => new Sum());
     this.#histograms = new SeriesTable(
       limits,
+      // A histogram has a line for each bound, and three more: `+Inf`, the sum and the count.
       durationBoundsMs.length + 3,
       (name, buckets) => new Distribution(buckets ?? boundsFor(name)),
     );
@@ -143,7 +144,10 @@ export class ProcessMetrics implements Metrics {
     return totals;
   }
 
-  /** Sums the series of a counter or gauge whose labels pass `counts`. The caller MUST run `updatesOf` first. */
+  /**
+   * Sums the series of a counter or gauge whose labels pass `counts`. Unlike the other readers, it does not refresh the
+   * values first, so the caller MUST run the functions of `updatesOf`.
+   */
   sum(name: string, counts: (labels: MetricLabels) => boolean): number {
     const series = [...this.#counters.seriesOf(name), ...this.#gauges.seriesOf(name)];
     return series.reduce((sum, { labels, store }) => sum + (counts(labels) ? store.value : 0), 0);
@@ -210,6 +214,7 @@ export function isUnlimited(name: string): boolean {
 
 /** Beyond this size of the text, only small families get new series. */
 const textBytesMax = 700_000;
+/** A *family*, all series with one name, is small if its text has fewer lines than this. */
 const smallFamilyLines = 30;
 const labelLengthMax = 200;
 
@@ -316,6 +321,7 @@ class SeriesTable<T> {
     const known = family.byLabels.get(key);
     if (known !== undefined) return known;
     const own = Object.fromEntries(truncateLabels(labels));
+    // The 24 bytes per line are an estimate for the value and the suffix of the name.
     const bytes = this.#lines * (family.name.length + utf8Length(formatLabels(own)) + 24);
     const series = { labels: own, bytes, isOverflow, store: this.#create(family.name, family.buckets) };
     this.#limits.bytes += bytes;

@@ -27,8 +27,8 @@ export interface PacketConnection {
    */
   readonly isFull: boolean;
   /**
-   * True if there is a backlog: received packets that have not been passed to the owner yet. They outlive the
-   * connection for a limited time.
+   * True if there is a *backlog*: received packets that have not been passed to the owner yet. They are still delivered
+   * for a limited time after the connection has closed.
    */
   readonly hasBacklog: boolean;
   /** True if the client has closed its side. On a busy node, `closed` can become true much later. */

@@ -94,6 +94,7 @@ export class NodeClock implements Clock {
     return toMonotonicMs(readNow());
   }
 
+  /** The system time, corrected if the node has found that the machine's clock is wrong. */
   wallMs(): WallMs {
     return machineToWallMs(this, Date.now());
   }
@@ -114,6 +115,10 @@ export class NodeClock implements Clock {
     return runOutside(() => this.setTimer(at, fire));
   }
 
+  /**
+   * True if the timers are real, so that a timer that is no longer needed may be left to expire instead of being
+   * cancelled.
+   */
   mayLeaveTimer(): boolean {
     return setTimeout === realSetTimeout;
   }
@@ -123,6 +128,9 @@ export class NodeClock implements Clock {
     this.#scheduleEndOfTurn();
   }
 
+  /**
+   * Like `afterTurn`, but runs the callback in a microtask if nothing else is waiting for the end of the turn by then.
+   */
   afterTurnOrSooner(run: () => void): void {
     if (this.#callbacks.push(run) === 1 && !this.#isScheduled) void settled.then(this.#endEarly);
   }
@@ -137,6 +145,7 @@ export class NodeClock implements Clock {
     runOutside(this.#setImmediate);
   }
 
+  /** Schedules `#endTurn`. If `setImmediate` is fake, the real one is used too, because the fake may never fire. */
   readonly #setImmediate = (): void => {
     setImmediate(this.#endTurn);
     if (setImmediate !== realTimers.setImmediate) findRealTimers().setImmediate(this.#endTurn);

@@ -10,6 +10,7 @@ export const nodeScrypt: Scrypt = (password, salt, cost) =>
 /** Synchronous scrypt for simulations, whose clock does not wait for other threads. */
 export const blockingScrypt: Scrypt = async (password, salt, cost) => scryptSync(password, salt, 32, toOptions(cost));
 
+/** `ln` is the binary logarithm of scrypt's cost `N`. The memory limit is twice the 128 * N * r bytes that it needs. */
 function toOptions({ ln, r, p }: ScryptCost): ScryptOptions {
   return { N: 2 ** ln, r, p, maxmem: 256 * r * 2 ** ln };
 }

@@ -11,6 +11,7 @@ export async function openDataDirectoryAt(
   path: string,
   parts: Pick<DataDirectoryDeps, 'clock' | 'logger' | 'metrics' | 'nodeName'>,
 ): Promise<DataDirectory> {
+  // `scalebus.json` marks a data directory. With `--processes`, each process has a numbered subdirectory instead.
   if (existsSync(join(path, '1', 'scalebus.json')) && !existsSync(join(path, 'scalebus.json'))) {
     parts.logger.warn('the data of several processes is below this directory, and is not used: give --processes', {
       path,

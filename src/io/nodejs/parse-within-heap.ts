@@ -23,6 +23,7 @@ export function parseWithinHeap(text: string, heapLimitBytes: number = readHeapL
  */
 export function* findJsonInSlices(text: string): Sliced<unknown> {
   yield;
+  // `weighInSlices` returns true if the parsed value would exceed the heap limit.
   if (yield* weighInSlices(text, shareOfHeap('decodedValue', readHeapLimit()))) return undefined;
   try {
     return yield* parseExactJsonInSlices(text);

@@ -104,6 +104,7 @@ export class RepeatLimitLogger implements Logger {
   }
 
   #printOrCount(entry: LogEntry): void {
+    // Beyond `messagesMax`, all further messages share the empty key.
     const key = this.#series.has(entry.text) || this.#series.size < messagesMax ? entry.text : '';
     let series = this.#series.get(key);
     if (series === undefined) {
@@ -144,8 +145,8 @@ interface Series {
 }
 
 /**
- * Whether an entry differs from the earlier ones of its series. Only `comparedMax` entries are compared, because an
- * error may recur with every event.
+ * Records an entry, and returns true if it differs from the earlier ones with its message. Only `comparedMax` entries
+ * are compared, because an error may recur with every event.
  */
 function isNew(series: Series, entry: LogEntry): boolean {
   if (series.compared === comparedMax) return false;

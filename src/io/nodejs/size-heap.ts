@@ -26,8 +26,8 @@ const smallLimitBytes = 768 * 2 ** 20;
  */
 const semiSpaceBytes = 12 * 2 ** 20;
 /**
- * Largest heap that is shrunk. At this size, the GC pauses the process for up to 360 ms; in a larger heap the pause
- * could outlast a lease.
+ * Largest heap that is shrunk. At this size, the GC pauses the process for up to 360 ms. In a larger heap, the pause
+ * could be so long that the node's time-limited leases in the cluster expire.
  */
 const shrunkBytesMax = 320 * 2 ** 20;
 /**
@@ -70,6 +70,7 @@ function chooseFlags(isCalm: boolean): readonly string[] {
   const youngBytes = young === undefined ? 0 : young.space_used_size + young.space_available_size;
   const shrinks = youngBytes > 2 * semiSpaceBytes && getHeapStatistics().used_heap_size < shrunkBytesMax;
   return [
+    // A growing percent of 0 selects V8's default. A growth factor of 1 stops the semi-space from growing.
     `--heap-growing-percent=${isCalm && readHeapLimit() > smallLimitBytes ? growingPercent : 0}`,
     `--semi-space-growth-factor=${youngBytes > semiSpaceBytes ? 1 : 2}`,
     // This flag triggers an incremental GC that shrinks both generations, after which `shrinks` is false again.

@@ -7,7 +7,8 @@ import { findDatabaseKind } from './database-kind.js';
  * string.
  */
 export const database = converted(secret(), (url) => {
-  // When a file is only validated, a placeholder may stand for any part of the URL.
+  // When a file is only validated, its variables are not resolved, and `standIn` replaces each. That can be any part of
+  // the URL, so such a URL is accepted.
   if (findDatabaseKind(url) !== undefined || url.includes(standIn)) return url;
   throw new Error('give an address with postgres://, postgresql://, mysql:// or mariadb://, with or without jdbc:');
 });

@@ -41,6 +41,8 @@ export function readDatabaseParameters(query: URLSearchParams, option?: ClientTl
   const mode = option === undefined ? readMode(values, ca, Object.keys(files).length > 0) : 'full';
   const optionalTls = mode === 'prefer' || mode === 'allow' ? mode : undefined;
   const isUnused = (name: string): boolean => {
+    // A parameter is reported as ignored if it names a certificate file although TLS is optional, or if it looks like
+    // an authentication or TLS setting that this file does not know.
     if (optionalTls !== undefined && fileNames.has(normalizeName(name))) return true;
     return (
       !isDatabaseParameter(name) &&
@@ -81,6 +83,8 @@ const tlsNames = {
   key: ['sslkey'],
   passphrase: ['sslpassword'],
   crl: ['sslcrl'],
+  // Boolean parameters that turn on TLS with a verified certificate. Those of the next list turn it on like
+  // `sslmode=require`.
   checked: ['ssl', 'tls', 'verifyservercertificate'],
   unchecked: ['usessl', 'requiressl'],
 };

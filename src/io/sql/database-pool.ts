@@ -95,6 +95,7 @@ export class DatabasePool {
     let entry = this.#idle.pop();
     entry?.stopIdling?.();
     if (entry?.handle.destroyed !== false) {
+      // The socket is never connected. It is only a handle: destroying it aborts the connection that `connect` opens.
       const handle = new Socket();
       entry = { handle, connection: this.#options.connect(handle) };
     }

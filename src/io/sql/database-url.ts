@@ -61,8 +61,8 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
   // mysql2 interprets `ssl` as JSON options, or as the name of a CA bundle.
   const hasOwnTls = tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
   const address = hasOwnTls ? readForDriver(url, { ...read, tls: undefined }, 'ssl') : readForDriver(url, read);
-  // No optional TLS if `serverPublicKey` is given: over TLS, mysql2 would ignore that key and send the password to an
-  // unverified server.
+  // `serverPublicKey` is the key with which the password is encrypted on a connection without TLS. If it is given, TLS
+  // is not tried: over TLS, mysql2 would ignore that key and send the password to an unverified server.
   const optionalTls = hasOwnTls || query.has('serverPublicKey') ? undefined : read.optionalTls;
   return { ...address, optionalTls, database: decode(url.pathname.slice(1)) };
 }

@@ -35,6 +35,7 @@ export async function connectMysql(
   const open = async (socket: Socket): Promise<Connection> => {
     const path = login.driverUrl === undefined ? null : new URL(login.driverUrl).searchParams.get('socketPath');
     const greeting = await peek(socket.connect(path ? { path } : toHostAndPort(login)));
+    // With optional TLS, use it only over TCP and if the server offers it, and do not verify the certificate.
     if (triesTls) tls = !path && offersTls(greeting) && uncheckedTls;
     const options = toOptions({ ...login, tls });
     // mysql2 passes no server name for an IP address. Node.js then verifies the certificate against `_host`, or else
@@ -54,6 +55,8 @@ export async function connectMysql(
   // Tag each statement for `killTagged`. The connection id is not enough: behind a proxy or after a failover, it can
   // belong to another program.
   const tag = `/* scalebus ${randomUUID()} */ `;
+  // Register how a running statement is cancelled: by logging in again on a new socket, and killing the first
+  // connection.
   sockets.opened(async (socket) => killTagged(await open(socket), client.threadId, tag));
   return {
     query: (sql, values) => sockets.run(() => client.query(tag + sql, values)),

@@ -41,6 +41,7 @@ export async function connectPostgresql(
   sockets.opened((socket) => requestCancel(client, socket));
   const setSchema =
     login.schema === undefined ? '' : `SELECT set_config('search_path', ${client.escapeLiteral(login.schema)}, true);`;
+  // A query with several statements returns a list of results, of which the last is the caller's.
   const send = async <Row extends QueryResultRow>(statement: PostgresqlStatement): Promise<QueryResult<Row>> =>
     must([await sockets.run(() => client.query<Row>(statement))].flat().at(-1), 'a result');
   const inOrder = createSerializer();
@@ -91,6 +92,7 @@ async function logIn(
   const { optionalTls, tls, host } = login;
   // `pg` also requires TLS for `sslnegotiation=direct`, or if the program has changed `pg.defaults`.
   const isUpToDriver = tls === undefined && Boolean(process.env['PGSSLMODE'] || create(toOptions(login)).ssl);
+  // A host that begins with a slash is the directory of a Unix socket, which has no TLS.
   if (optionalTls === undefined || isUpToDriver || host.startsWith('/')) return attempt(tls);
   const isTlsFirst = optionalTls === 'prefer';
   return attempt(isTlsFirst && uncheckedTls).catch((first: unknown) => {
@@ -109,6 +111,7 @@ async function logIn(
  */
 async function requestCancel(client: Client, socket: Socket): Promise<void> {
   const request = Buffer.alloc(16);
+  // The length, the protocol's code for a CancelRequest, and the two numbers that identify the session.
   const numbers = [request.length, 80_877_102, readField(client, 'processID'), readField(client, 'secretKey')];
   for (const [index, number] of numbers.entries()) request.writeInt32BE(Number(number), 4 * index);
   const { host, port } = client;

@@ -46,7 +46,7 @@ export interface DataDirectory {
   readonly isNew: boolean;
   /** Pauses all writes, for a backup. */
   readonly pause: () => DirectoryPause;
-  /** Whether free disk space has fallen to the level `low` or below. */
+  /** Whether the disk is low on space, or worse. */
   readonly isLow: () => boolean;
   /** Polls how many bytes can be written before logs drop or reject records. */
   readonly readHeadroom: () => Promise<DiskHeadroom>;
@@ -72,6 +72,7 @@ export async function openDataDirectory(parts: DataDirectoryDeps): Promise<DataD
       files,
       metrics,
       disk,
+      // All logs share the `pool` of write buffers, and the `gate` that limits concurrent syncs.
       pool: new TargetPool(),
       gate: new SyncGate(),
       newId: () => bytesToHex(parts.secrets.randomBytes(16), 0, 16),
@@ -133,6 +134,7 @@ async function openState(
   restoreDirectory: () => Promise<void>,
 ): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: LogScrubber }> {
   try {
+    // The records depend on each other, so `cut` truncates the log at corruption after which nothing was acknowledged.
     const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
     const reached = await readLengthMark(files);
     const state = await LogStateStore.open(log, logger, reached);

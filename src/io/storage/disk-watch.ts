@@ -112,8 +112,9 @@ export class DiskWatch {
 }
 
 /**
- * Returns the space left for stored files. They must stop before the disk is `short`, at which other streams drop
- * records. The margin equals the distance from `short` to `full`, so files stop at 8 % or 1.75 GiB of free space.
+ * Returns the space left for files that users store in the cluster. Such files must be refused before the disk is
+ * `short`, the level at which streams drop records. The margin equals the distance from `short` to `full`, so files are
+ * refused below 8 % or 1.75 GiB of free space.
  */
 export function spaceForFiles({ untilShortBytes, untilFullBytes }: DiskHeadroom): number {
   return untilShortBytes - (untilFullBytes - untilShortBytes);

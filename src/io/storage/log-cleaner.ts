@@ -49,6 +49,7 @@ export class LogCleaner {
    */
   async clean(from: number, limit: number, isNeeded: RecordFilter): Promise<CleanedRecords | undefined> {
     const { segments } = this.#log;
+    // `limitOf` returns the sequence after the last record of a segment.
     const first = segments.all.find((segment) => segments.limitOf(segment) > from);
     if (first === undefined || !this.#isComplete(first, limit)) return undefined;
     const next = segments.limitOf(first);
@@ -67,6 +68,7 @@ export class LogCleaner {
       if (removed > 0 || draft.old.length > 1) {
         // Sync the log first: a removed record may have been superseded by one that is not durable yet.
         await this.#host.syncAll();
+        // The gate limits how many syncs the logs of a node run concurrently.
         await this.#log.shared.gate.run('normal', () => draft.file.sync());
         isReplaced = await segments.replace(draft.old, draft.at);
       }
@@ -77,6 +79,7 @@ export class LogCleaner {
     }
   }
 
+  /** True if all records of the segment are before `limit`, and it is no longer being written. */
   #isComplete(segment: Segment | undefined, limit: number): segment is Segment {
     const { segments } = this.#log;
     return segment !== undefined && segments.limitOf(segment) <= limit && !segments.isOpen(segment.name);
@@ -91,6 +94,7 @@ export class LogCleaner {
     const { old, rewriter } = draft;
     const [first] = old;
     let end = first === undefined ? 0 : segments.limitOf(first);
+    // A view of the log that ends at `end`. The reader never waits for new records, so `more` and `forget` do nothing.
     const source = {
       get first(): number {
         return segments.all[0]?.first ?? end;

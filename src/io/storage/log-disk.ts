@@ -84,6 +84,8 @@ export class LogDisk implements WriterEffects {
   }
 
   async #write(segment: WriterSegment, at: number, parts: readonly Uint8Array[]): Promise<void> {
+    // `segment.at` is the size that the file has after this write. An `at` of 0 is the first write, which creates the
+    // file.
     const bytes = segment.at;
     try {
       const { segments } = this.#log;
@@ -98,6 +100,8 @@ export class LogDisk implements WriterEffects {
     this.#log.shared.metrics.writtenBytes.add(bytes - at);
     if (at === 0) {
       this.#unsyncedNames.add(segment);
+      // `first` is the first sequence of the segment, `life` the generation of the log, and `seed` that of its
+      // checksums.
       const { name, first, life, seed } = segment;
       this.#log.segments.add({ name, first, life, bytes }, seed, true);
     }
@@ -137,8 +141,8 @@ export class LogDisk implements WriterEffects {
     } finally {
       const durationMs = clock.now() - begunAt;
       metrics.syncLatency?.record(durationMs);
-      // Subtract the time that the event loop was busy, because that delay is not the disk's. A node with a slow disk
-      // hands over the streams that it leads, which would only add load here.
+      // Subtract the time that the event loop was busy, because that delay is not the disk's. Otherwise a busy node
+      // would conclude that its disk is slow and hand over the streams that it leads, which adds even more load.
       disk.noteSync(durationMs - ((clock.busyMs?.() ?? 0) - busyBeforeMs));
     }
   }

@@ -30,6 +30,7 @@ export async function cutLog(log: IdleLog, next: number, { segments, shared }: L
   const createdMs = Math.max(log.timeMs, shared.clock.wallMs());
   const segment = WriterSegment.create({ id: log.id, first: next, life: generation, createdMs }, shared.checksum);
   const header = segment.takeHeader();
+  // The gate limits concurrent syncs. The segment is written as a temporary file, which `publish` renames.
   await shared.gate.run('high', async () => {
     const file = await segments.create(segment.name, true);
     await file.write([header], 0);
@@ -44,9 +45,9 @@ export async function cutLog(log: IdleLog, next: number, { segments, shared }: L
 }
 
 /**
- * Writes the closing mark, which lets the next open trust the end of the log. Call it only when everything is synced.
- * The mark itself is not synced: if it is lost, the last segment is scanned. Records may be appended after it
- * meanwhile.
+ * Writes the closing mark, which lets the next open find the end of the log without scanning its last segment. Call it
+ * only when everything is synced. The mark itself is not synced: if it is lost, that segment is scanned. Its space is
+ * reserved first, so records may be appended after it while it is being written.
  */
 export async function markEnd(log: IdleLog, { segments, shared }: LogContext): Promise<void> {
   const { segment } = log;

@@ -14,6 +14,7 @@ export interface ResolvedLogOptions {
   readonly durability: Durability;
   readonly syncIntervalMs: number;
   readonly retention: LogRetention;
+  /** How to handle corrupt records. See `LogOptions`. */
   readonly damage: 'skip' | 'cut' | 'refuse';
   readonly priority: 'high' | 'normal';
   readonly onDropped?: LogOptions['onDropped'];

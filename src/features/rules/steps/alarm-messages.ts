@@ -1,3 +1,9 @@
+/**
+ * Delays the messages that `notify` steps send to people about alarms. A rule has one alarm per *key*, such as a
+ * device, and `stateKeyOf` returns the key of a message. A *mute* is a period in which an alarm runs no actions. The
+ * *repeat limit* of a step (`every`) allows one message per period.
+ */
+
 import { readField } from '../../../base/errors.js';
 import { hashText } from '../../../base/hash.js';
 import { toJson } from '../../../base/plain-json.js';
@@ -8,7 +14,10 @@ import { stateKeyOf } from '../state/alarm-topic.js';
 import type { DelayedOutputs } from '../state/delayed-outputs.js';
 import { NotifySteps } from './notify-steps.js';
 
-/** The part of `KeyedRule` that stores delayed messages. */
+/**
+ * The part of a stateful rule that stores delayed messages. `line` is the result of `lineOf`, and `hasAlarm` returns
+ * `undefined` if this node does not own the key.
+ */
 interface KeyedRule {
   readonly state: {
     readonly time: { now(): number };
@@ -100,6 +109,8 @@ export class AlarmMessages {
  */
 export function isLimitOfAlarm(limitKey: string, message: RuleMessage): boolean {
   const key = stateKeyOf(message);
+  // A rule that does not separate its state by key (`singleKey`) has only one alarm. Otherwise `limitKey` is JSON, and
+  // is searched for the alarm's key, escaped in the same way but without the quotes.
   return key === singleKey || limitKey.includes(toJson(key).slice(1, -1));
 }
 

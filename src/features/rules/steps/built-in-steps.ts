@@ -21,8 +21,9 @@ export const fixedSteps: RuleSteps = { where, everyMs, to, command };
  * The steps that every rule can use, by field name. A new step needs one file and one entry here. A custom step with
  * the same name takes precedence, so adding a step breaks no application.
  *
- * A step whose expression is too expensive for one turn of the event loop is aborted and restarted from its beginning.
- * It therefore MUST NOT evaluate an expression between its first side effect and its first wait.
+ * If an expression takes too long for one turn of the event loop, its step is aborted, and later restarted from its
+ * beginning. A step therefore MUST NOT evaluate an expression between its first side effect and its first `await`, or
+ * the side effect would be repeated.
  */
 export const builtInSteps: RuleSteps = { ...fixedSteps, call, http, notify, stream, bridge, set, delay };
 

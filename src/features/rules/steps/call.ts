@@ -5,7 +5,10 @@ import { callFields } from '../options.js';
 import { countHop } from '../rule-hops.js';
 import { createAction, selectedValue, servicesOf, withStepId } from './step-parts.js';
 
-/** `call`: calls a method of a service and passes on its result. */
+/**
+ * The `call` step of a rule: calls a method of a service, and passes the result to the next step. Without `input`, it
+ * sends the result of the rule's `select`, or else the value of the event.
+ */
 export const call: RuleStep<Resolved<typeof callFields>> = {
   read: (field: FileField) => field.read(callFields),
   compile: ({ service, method, input, timeoutMs }, context) => {
@@ -14,6 +17,7 @@ export const call: RuleStep<Resolved<typeof callFields>> = {
       const value = input === undefined ? selectedValue(context, message) : input(message);
       // Services may trust the headers of a call, so the headers of a device are not forwarded.
       const { traceparent } = message.headers;
+      // `countHop` counts in a header how many rules the event has passed, and throws if they form an endless cycle.
       const headers = countHop(
         { ...withStepId(context, message), headers: traceparent === undefined ? {} : { traceparent } },
         service,

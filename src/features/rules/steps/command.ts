@@ -8,12 +8,16 @@ import { commandFields } from '../options.js';
 import { countHop, idHeader } from '../rule-hops.js';
 import { servicesOf, publishOutput, withStepId } from './step-parts.js';
 
-/** `command`: sends a command to a device and passes on its reply. */
+/**
+ * The `command` step of a rule: sends a command to a device, and passes the reply to the next step. With `answerTo`, it
+ * also publishes the outcome, success or failure, on that topic.
+ */
 export const command: RuleStep<CommandSettings> = {
   read: (field: FileField): CommandSettings => {
     const fields = field.open(commandFields);
     const { wait, ifOffline, keepMs, ...settings } = fields.all();
     if (ifOffline === 'fail') fields.optional('keepMs')?.refuse('keep together with "ifOffline: keep"', 'it alone');
+    // Waiting for the reply of an online device is a plain bus request. Any other mode needs the device directory.
     if (wait === 'replied' && ifOffline === 'fail') return settings;
     return { ...settings, delivery: { wait, ifOffline, ...(keepMs === undefined ? {} : { keepMs }) } };
   },
@@ -75,7 +79,8 @@ class CommandNode implements RuleNode {
     if (delivery !== undefined) {
       return servicesOf(this.#context).command(device, name, input, { ...delivery, timeoutMs, cancel });
     }
-    // Drop two headers of the event: the gateway would act on `wait`, and the id belongs to another output.
+    // Drop two headers of the triggering event. The device gateway would read `wait` as an option of this command, and
+    // `idHeader` holds the deduplication id of that event, which is replaced with the id of this step.
     const { wait: _wait, [idHeader]: _id, ...passed } = message.headers;
     const headers = { ...passed, ...(message.id === undefined ? {} : { [idHeader]: message.id }) };
     const reply = await bus.request(commandTopic(device, name), input, { timeoutMs, cancel, headers });
@@ -86,6 +91,7 @@ class CommandNode implements RuleNode {
     const { answerTo } = this.#settings;
     if (answerTo === undefined) return;
     const topic = answerTo(message);
+    // `countHop` counts in a header how many rules the event has passed, and throws if they form an endless cycle.
     const options = { headers: countHop(withStepId(this.#context, message), topic) };
     publishOutput(this.#context, message, { topic, value, options });
   }

@@ -11,6 +11,7 @@ export const everyMs: RuleStep<number> = {
   read: (field: FileField) => field.read(actionFields.everyMs),
   compile: (periodMs, context) => {
     const { clock, counters, key = topicOf } = context;
+    // `createTimes` returns the table that stores a time per key. For a tenant, it counts against the memory quota.
     return new Throttle(clock, { periodMs, key, keysMax: createTimes(context, throttleKeysMax) }, counters);
   },
 };

@@ -14,7 +14,13 @@ import { createAction, findActionId, selectedValue, servicesOf } from './step-pa
 import { UsedSecrets } from './used-secrets.js';
 import { readStepTls, type StepTls } from './step-tls.js';
 
-/** `http`: sends a request and passes on `{ status, body }`. A status outside 200 to 299 fails the step. */
+/**
+ * The `http` step of a rule: sends a request, and passes `{ status, body }` to the next step. A status outside 200 to
+ * 299 fails the step. The `notify` step uses the same functions for webhooks.
+ *
+ * `read` parses the field in the rule file, where `refuse(expected, found)` reports an error. A URL or header is a
+ * template with `{expressions}` and references to secrets.
+ */
 export const http: RuleStep<HttpTarget & { readonly body: RuleValue | undefined }> = {
   read: (field: FileField) => {
     const fields = field.open(httpFields);
@@ -48,6 +54,7 @@ export function readHttpTarget(
   const headers = (fields.optional('headers')?.entries('a map of headers', true) ?? []).map(([name, given]) => {
     const field = hideParts(given);
     if (!/^[\w.-]+$/.test(name)) field.refuse('a header name of letters, digits and -', 'another name');
+    // `reach` lists the servers that a tenant may call, and is set only for a new rule of a tenant.
     if (name.toLowerCase() === 'host' && field.scope.secrets.reach !== undefined) {
       field.refuse('no header host in the rule of a tenant', 'one');
     }
@@ -87,6 +94,7 @@ export async function sendRequest(
   const id = findActionId(context, message);
   if (id !== undefined) headers['idempotency-key'] = encodeURI(id);
   const { traceparent = '' } = message.headers;
+  // Forward the W3C trace context only if it has the standard length and characters.
   if (/^[\da-f-]{55}$/.test(traceparent)) headers['traceparent'] = traceparent;
   const secrets = new UsedSecrets(services);
   for (const [name, text] of target.headers) headers[name] = await secrets.resolve(text.partsOf(message));
@@ -122,6 +130,8 @@ async function encodeBody(
 /** Reads the URL. The host must not contain expressions, so that no device can choose where a request goes. */
 function readUrl(field: FileField): HttpTarget['url'] {
   const url = field.read(httpFields.shape.url);
+  // `outline` is the URL as written, with `secretMark` in place of each secret. A leading secret is assumed to contain
+  // the scheme and host.
   const text = url.outline.startsWith(secretMark) ? `https://${url.outline}` : url.outline;
   if (!/^https?:\/\/[^\s/\\?#{}@]+([/?]|$)/i.test(text)) field.refuse(expectedOf(httpFields.shape.url), 'another text');
   else checkServer(field, url.outline);

@@ -11,13 +11,14 @@ import { hashText } from '../../../base/hash.js';
 import type { RuleContext, RuleMessage } from '../api.js';
 
 /**
- * Resends a stored message; with `to`, a mail goes only to those addresses. Resolves with 0 if it was sent, or else
- * with the time until the repeat limit may allow it.
+ * Resends a stored message. `limitKey` is the key by which the repeat limit counts it. With `to`, a mail goes only to
+ * those addresses. Resolves with 0 if it was sent, or else with the milliseconds until the repeat limit may allow it.
  */
 type SendAgain = (event: RuleMessage, text: string, limitKey: string, to?: readonly string[]) => Promise<number>;
 
 /** A running `notify` step. */
 export interface Sender {
+  /** Position of the step in its rule. It changes when steps are inserted or removed. */
   readonly path: string;
   readonly name: string | undefined;
   /**
@@ -26,7 +27,7 @@ export interface Sender {
   readonly target: string;
   readonly text: string;
   readonly send: SendAgain;
-  /** False for a variable that `send` does not read, and that therefore need not be stored. */
+  /** True if `send` may read this variable of the rule. Only such variables are stored with a queued message. */
   readonly needs: (variable: string) => boolean;
 }
 
@@ -107,6 +108,7 @@ export function toHash(text: string): string {
   return `${hashText(text, 1) >>> 0}.${hashText(text, 2) >>> 0}`;
 }
 
+/** Returns all marks of a step, from the most to the least specific, so that one survives most edits of the rule. */
 function toMarks({ path, name, target, text }: Sender): readonly string[] {
   const marks = [`${path} ${target} ${text}`, `${target} ${text}`, `to ${target}`, `text ${text}`];
   return name === undefined ? marks : [`name ${name}`, ...marks];

@@ -30,6 +30,7 @@ export const notify: RuleStep<NotifySettings> = {
     const [mail, receiver] = [fields.optional('mail'), fields.get('receiver')];
     const others = mail === undefined ? ['subject'] : ['webhook', 'body', 'headers'];
     if (receiver === undefined) {
+      // `refuse` reports an error for each listed field that is present. The strings say what was expected and found.
       fields.refuse(others, 'mail with subject, or webhook with body and headers', 'beside the other');
     } else {
       const ofReceiver = ['mail', 'subject', 'webhook', 'body', 'headers', 'timeoutMs', 'tls'];
@@ -97,6 +98,8 @@ class NotifyStep implements RuleNode {
     this.#limit = settings.everyMs === undefined ? undefined : new RepeatLimit(context, settings.everyMs);
     const [{ step: path = '' }, { sending, ...hashes }] = [context, settings.source];
     const name = readField(context, 'stepName');
+    // Register with the rule's queue of unsent messages, which calls `send` to retry one. The hashes let the queue find
+    // this step again after the rule has been edited.
     steps?.senders.set(path, {
       ...hashes,
       path,
@@ -110,8 +113,11 @@ class NotifyStep implements RuleNode {
   async handle(message: RuleMessage, output: (message: RuleMessage) => void): Promise<void> {
     const [context, alarms] = [this.#context, this.#alarms];
     const { step = '' } = context;
+    // A delayed message is one that this step postponed earlier. It is sent only if its alarm is unchanged and not
+    // muted.
     const isDelayed = findDelay(message) !== undefined;
     if (isDelayed && alarms?.isDue(context, message) !== true) return;
+    // This message supersedes any that is still delayed for the same alarm.
     alarms?.replace(step, message);
     const key = this.#findLimitKey(message);
     const waitMs = await this.#withinLimit(key ?? '', async () => {
@@ -121,6 +127,8 @@ class NotifyStep implements RuleNode {
     });
     if (waitMs === 0) return;
     if (!isDelayed) context.counters.suppressed += 1;
+    // The repeat limit has suppressed the message. If the limit applies to this alarm alone, the message returns to
+    // this step later. Otherwise it waits in the rule's queue, to be joined with those of other alarms.
     if (!this.#isShared(key, message)) alarms?.delay(context, message, waitMs);
     else if (alarms?.isCurrent(message) === true) await this.#messages?.hold(this.#describe(message, key), waitMs);
   }
@@ -136,8 +144,9 @@ class NotifyStep implements RuleNode {
   }
 
   /**
-   * Makes one attempt, and records its outcome. An expression that must continue in a later turn of the event loop
-   * throws before the promise exists, so nothing is stored in that case.
+   * Makes one attempt, and reports its outcome to the rule's queue. An expression that is too slow for one turn of the
+   * event loop makes `send` throw synchronously, and the step is restarted later. That is not a failed attempt, so this
+   * method is not `async`, and does not catch it.
    */
   #attempt(given: StepMessage): Promise<void> {
     const { event, text } = given;
@@ -145,10 +154,11 @@ class NotifyStep implements RuleNode {
       () => this.#messages?.sent(given, this.#settings.isReceiver === true),
       async (thrown: unknown) => {
         const error = ClusterError.from(thrown, 'unavailable');
-        // A mail server may have temporarily rejected only some addresses. `retry` would resend the mail to all of
-        // them, so only the queue retries those.
+        // A permanent error ends the attempts, unless a mail server has rejected some addresses only temporarily
+        // (`readDeferred`). The queue retries just those, whereas the rule's `retry` would resend the mail to all.
         const isLast =
           (isFinal(error) && readDeferred(error) === undefined) || readField(this.#context, 'attempts') === 1;
+        // If the rule's `retry` is about to make another attempt, the queue must not retry as well.
         if (isLast || isFinal(error) || !hasRetry(event)) await this.#messages?.failed(given, error, isLast);
         throw thrown;
       },
@@ -172,8 +182,8 @@ class NotifyStep implements RuleNode {
 type NotifyMap = FileMap<typeof notifyFields.shape>;
 
 /**
- * The default key of the repeat limit. It includes `active` and `severity`, so that the message about a raise does not
- * suppress the one about the end or a higher severity.
+ * The default key of the repeat limit. It includes `active` and `severity`, so that the message that an alarm was
+ * raised does not suppress the message that it was cleared or became more severe.
  */
 function defaultKey({ key }: RuleContext, message: RuleMessage): unknown {
   const alarm = message.variables?.['alarm'];
@@ -203,7 +213,7 @@ function readWebhook(fields: NotifyMap): Target {
   const addressOf: Target['addressOf'] = (message, text) => {
     const url = toOutline(target.url(message));
     if (text === undefined) return url;
-    // The rest of the body can also select a chat, as it does for Telegram.
+    // The body can also select the recipient, such as a Telegram chat, so it is included, with the text masked.
     return url + toJson(bodyOf(message, text)).replaceAll(toJson(text).slice(1, -1), secretMark);
   };
   return { send, addressOf, bytesMax: chatBytesMax };
@@ -212,6 +222,8 @@ function readWebhook(fields: NotifyMap): Target {
 function readMail(field: FileField, outer: NotifyMap): Target {
   const fields = field.open(mailFields);
   const [server, user, password] = [fields.get('server'), fields.get('user'), fields.get('password')];
+  // `outline` is the string as written, with `secretMark` in place of each secret. A leading secret is assumed to
+  // contain the scheme.
   const url = server.outline.startsWith(secretMark) ? `smtp://${server.outline}` : server.outline;
   if (!/^smtps?:\/\/[^\s/?{}@]+\/?$/i.test(url)) {
     fields.required('server').refuse(expectedOf(mailFields.shape.server), 'another text');

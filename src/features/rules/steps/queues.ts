@@ -31,6 +31,7 @@ export const bridge: RuleStep<Target> = {
     return createSender(
       { kind: 'bridge', name },
       (message) => toOutput(context, message, topic(message)),
+      // `isKept` makes the bridge confirm only after it has stored the event, whatever its `ack` setting is.
       (output, mustStore) => services.forward(name, mustStore ? { ...output, isKept: mustStore } : output),
     );
   },
@@ -45,8 +46,8 @@ function createSender(
   outputOf: (message: RuleMessage) => RuleOutput,
   send: (output: RuleOutput, mustStore: boolean) => Promise<unknown>,
 ): RuleNode {
-  // The pending or successful attempt of each message. Both `retry` and `OutputTracker` repeat a step, and only one
-  // attempt may succeed.
+  // The pending or successful attempt of each message. Both the rule's `retry` and `OutputTracker` can repeat a step.
+  // They share this attempt, so that the event is not stored twice.
   const attempts = new WeakMap<RuleMessage, Promise<unknown>>();
   return createAction(target.kind, (message) => {
     const output = outputOf(message);

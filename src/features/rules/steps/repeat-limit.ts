@@ -48,6 +48,7 @@ export class RepeatLimit {
   async run(given: string, send: () => Promise<void>): Promise<number> {
     const { clock, rule, step = '' } = this.#context;
     const whole = `${rule}/${step}/${given}`;
+    // Hash a long key, because the shared map limits the length of its keys.
     const key = whole.length > 300 ? `${rule}/${whole.length}/${hashText(whole)}` : whole;
     const closedMs = (this.#blockedUntil.get(key) ?? -Infinity) - clock.now();
     if (closedMs > 0) return closedMs === Infinity ? Math.min(inFlightRetryMs, this.#periodMs) : closedMs;
@@ -63,6 +64,7 @@ export class RepeatLimit {
     return 0;
   }
 
+  /** Returns what remains of the period according to the shared map, or at most 0 if no period is running. */
   async #readTimeLeft(key: string): Promise<number> {
     const [last] = await Promise.allSettled([this.#shared.get(key)]);
     if (last.status === 'rejected' || typeof last.value !== 'number') return 0;

@@ -28,7 +28,9 @@ export function isFinal({ code }: ClusterError): boolean {
   return finalCodes.has(code);
 }
 
-/** Marks a message to show that `retry` makes another attempt if this one fails. */
+/**
+ * Returns a copy of the message with a flag that the rule's `retry` option will repeat the step if this attempt fails.
+ */
 export function withRetry(message: RuleMessage): RuleMessage {
   return Object.assign({ hasRetry: true }, message);
 }
@@ -65,8 +67,9 @@ export function findActionId({ step = '' }: RuleContext, { id }: RuleMessage): s
 }
 
 /**
- * Returns the message with the id for the header `rule-id`. A nested step appends its path, so that two steps of a list
- * are not mistaken for duplicates.
+ * Returns the message with the deduplication id that this step publishes in the header `rule-id`. `step` is the path of
+ * the step in its rule, and contains a dot if the step is nested. Such a step appends its path, so that the outputs of
+ * two steps of a list are not mistaken for duplicates.
  */
 export function withStepId({ step = '' }: RuleContext, message: RuleMessage): RuleMessage {
   return message.id !== undefined && step.includes('.') ? { ...message, id: `${message.id}/${step}` } : message;
@@ -90,6 +93,7 @@ export function toOutput(context: RuleContext, message: RuleMessage, topic: stri
   return {
     topic,
     value: selectedValue(context, message),
+    // `countHop` counts in a header how many rules the event has passed, and throws if they form an endless cycle.
     headers: countHop(withStepId(context, message), topic),
     ...(id === undefined ? {} : { id }),
     ...(context.key === undefined ? {} : { key: context.key(message) }),
@@ -100,6 +104,7 @@ export function toOutput(context: RuleContext, message: RuleMessage, topic: stri
 export async function wait({ clock, cancel }: Pick<RuleContext, 'clock' | 'cancel'>, waitMs: number): Promise<void> {
   const isCancelled = await waitFor(clock, waitMs, (done) => cancel.listen(done));
   if (!isCancelled) return;
+  // Thousands of waits can be cancelled together, so their rejections are spread over turns of the event loop.
   await awaitTurnToAbort(clock);
   throw new ClusterError('cancelled', 'the rule stopped while a step waited');
 }

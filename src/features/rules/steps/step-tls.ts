@@ -15,6 +15,7 @@ export function readStepTls(field: FileField | undefined): StepTls {
   const fields = field.open(tlsFields);
   const { verify, ...templates } = fields.all();
   for (const name of pemFields) {
+    // `outline` is the string as written, with `secretMark` in place of each secret. An absent field is also valid.
     const text = templates[name]?.outline ?? secretMark;
     if (text === secretMark || isPem(text)) continue;
     fields.required(name).refuse(expectedOf(tlsFields.shape.ca), 'another text');

@@ -7,12 +7,14 @@ import { countHop } from '../rule-hops.js';
 import { ignoreOutput, publishOutput, withStepId } from './step-parts.js';
 
 /**
- * The `to` step: publishes the selected value on a topic. It preserves the headers of the message and counts in them
- * the rules that the event has passed, so that a cycle of rules terminates.
+ * The `to` step of a rule: publishes the result of the rule's `select`, or else the event's value, on a topic. It
+ * preserves the headers of the message, and increments a hop count in them, so that a cycle of rules terminates.
  */
 export const to: RuleStep<RuleValue<string>> = {
   read: (field: FileField) => {
     const topic = textOf(field.node);
+    // `reach` is set only for a new rule of a tenant. Such a rule must not forge the events with which nodes announce
+    // what has happened to devices and clients.
     if (field.scope.secrets.reach !== undefined && isReportTopic(topic.startsWith('/') ? topic : `/${topic}`)) {
       field.refuse('another topic, because only nodes say what has happened to a device or a client', topic);
     }
@@ -29,6 +31,7 @@ export const to: RuleStep<RuleValue<string>> = {
       const reached = publishOutput(context, message, { topic, value, options });
       counters.published += 1;
       if (reached === 0) counters.unheard += 1;
+      // `ignoreOutput` means that no step follows, so the result need not be built.
       if (output !== ignoreOutput) output({ ...message, topic, value, headers });
     },
   }),

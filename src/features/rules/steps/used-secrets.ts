@@ -7,7 +7,7 @@ import type { NamedSecret } from '../fields/read-secret.js';
  */
 export class UsedSecrets {
   readonly #services: RuleServices;
-  /** The strings that `redact` redacts. */
+  /** The secrets, and the long words in them, because a server may echo only a part of a secret. */
   readonly #parts: string[] = [];
 
   constructor(services: RuleServices) {

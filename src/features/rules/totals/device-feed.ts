@@ -23,6 +23,7 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
     const filter = createSubscriptionFilter(patterns);
     return (info) => {
       const seen = findVisibleDevice(node, tenant, info);
+      // `root` is the topic prefix of the device, and `reportEnd` the suffix of the topic of its reports.
       return seen !== undefined && filter.accepts(seen.root + reportEnd);
     };
   };
@@ -30,6 +31,7 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
     follow: (patterns, onChange, onStale) => {
       const isSelected = toFilter(patterns);
       const onState = (event: BusEvent): void => {
+        // `edge` names the remote cluster through which the device is connected, if any.
         const [device, edge] = [findStateName(event), readField(event.value, 'edge')];
         if (device === undefined || !isSelected({ device, ...(typeof edge === 'string' && { edge }) })) return;
         const labels = Object.entries(readField(event.value, 'labels') ?? {});
@@ -39,7 +41,7 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
       const options = { id: 'devices of a total', onGap: onLoss, onDropped: onLoss };
       const states = node.bus.subscribe('/device-state/*/*', onState, options);
       // A change of membership can hide changes of the directory: a node can die between a change and its announcement,
-      // and a joining node can bring stored devices.
+      // and a joining node can bring stored devices. `epoch` changes when a node restarts under the same name.
       const listMembers = (): string => String(node.members().map(({ name, epoch }) => `${name} ${epoch}`));
       let members = listMembers();
       const memberSubscription = node.members$.subscribe(() => {
@@ -55,6 +57,7 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
       };
     },
     async *list(patterns) {
+      // List only the products that the patterns name. `undefined` means that they can match any product.
       const products = findProducts(createSubscriptionFilter(patterns).patterns);
       const selectors = products?.map((product) => refToName({ product, id: '*' })) ?? ['*'];
       const [scope, isSelected] = [selectors.map((one) => toClusterName(tenant, one)), toFilter(patterns)];

@@ -114,6 +114,7 @@ export class LiveTotal {
     this.#table = new TotalTable(total, (bytes) => this.#chargeBytes(bytes));
     const [onLoss, onMembers] = [(): void => this.#markStale('loss'), (): void => this.#markStale('members')];
     const options = { id: `rule ${rule.name} total`, onGap: onLoss, onDropped: onLoss };
+    // Subscribe to the reports of the selected devices, and to the events that announce their removal.
     const topics = total.from.flatMap((text) => [text, text.replace(reportEnd, removalSuffix)]);
     const events = bus.subscribe(topics, (event) => this.#onEvent(event), options);
     const changes = devices.follow(
@@ -168,10 +169,13 @@ export class LiveTotal {
     const found = findTopicDevice(name, topic);
     // A total that is published as a report must not count itself.
     if (found === undefined || headers[idHeader]?.startsWith(`${name}/`) === true) return;
+    // The name is copied, because a substring would keep the whole topic alive in the cache.
     const [device, timeMs] = [copyText(found), findReportMs(value, this.#deps.clock.wallMs())];
     try {
+      // `order` holds the device's own timestamp, by which the table recognizes a report that arrives late.
       const order = findOrder({ topic, value, headers }, this.#deps.clock.wallMs());
       if (topic.endsWith(reportEnd)) return this.#table.take(device, value, timeMs, order);
+      // Any other subscribed topic announces the removal of the device.
       this.#changed?.add(device);
       this.#table.remove(device, timeMs);
     } catch (error) {
@@ -193,8 +197,9 @@ export class LiveTotal {
   }
 
   /**
-   * Schedules a full read because changes may have been missed. A node loses events when it is overloaded, and a read
-   * costs one call per device, so a loss leaves a longer pause between two reads.
+   * Schedules a full read because changes may have been missed, through lost events (`loss`) or a change of membership
+   * (`members`). Lost events suggest that this node is overloaded, and a read costs one call per device, so `loss`
+   * leaves a longer pause after the previous read.
    */
   #markStale(cause: 'loss' | 'members'): void {
     this.#mayBeStale = true;
@@ -203,6 +208,7 @@ export class LiveTotal {
     else this.#scheduleRead(Math.max(readAfterMs.doubt, this.#readEndMs + pauseMs - this.#deps.clock.now()));
   }
 
+  /** Schedules a full read, unless one is already scheduled for an earlier time. */
   #scheduleRead(waitMs: number): void {
     const { clock } = this.#deps;
     const at = after(clock.now(), waitMs);
@@ -219,6 +225,7 @@ export class LiveTotal {
     [this.#changed, this.#mayBeStale, this.#readAt, this.#resyncDelayMs] = [changed, false, Infinity, Infinity];
     try {
       await this.#ready;
+      // `outsideCalls` keeps the read from inheriting the deadline of the call that started the rule.
       await outsideCalls(() => this.#readAll(changed));
       [this.#isLoaded, this.#failureCount] = [true, 0];
     } catch (error) {
@@ -242,6 +249,7 @@ export class LiveTotal {
       await Promise.all(page.map((one) => this.#readOne(one, changed)));
     }
     const isListed = (device: string): boolean => listed.has(device) || changed.has(device);
+    // Drop the devices that no longer exist, and unlisted ones whose values are too old to count.
     await finishWithPauses(this.#table.prune(isListed, clock.wallMs() - toForgottenMs(maxAgeMs)), createYield(clock));
   }
 
@@ -290,6 +298,7 @@ export class LiveTotal {
     const { rule, total, keyed } = version;
     const { clock, monitor } = this.#deps;
     const isOver = (): boolean => this.#isStopped || this.#version !== version || keyed.state.isPaused;
+    // Apply backpressure while the rule's queue of outputs is half full, or its tenant's quota is nearly used up.
     const isBusy = (): boolean => keyed.state.outbox.fill >= 0.5 || rule.budget?.isLowFor('work') === true;
     if (!this.#isLoaded || isOver()) return;
     const pause = createYield(clock);
@@ -301,6 +310,7 @@ export class LiveTotal {
       if (isOver()) return;
       const event = totalToEvent(rule.plan, key, timeMs, sum);
       try {
+        // Every node computes all totals, but only the owner of a key (`serves`) passes its total to the rule.
         if (keyed.serves(key)) await keyed.take(key, event);
       } catch (error) {
         monitor.failed(error, event);

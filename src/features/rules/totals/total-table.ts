@@ -9,7 +9,7 @@ import { isOlderValue, type ReportOrder } from '../../devices/api/machine/report
 import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.js';
 
-/** The part of a plan that determines which values a table holds. */
+/** The fields of a rule's compiled `total` that determine which values a table holds. */
 export type TotalInput = Pick<TotalPlan, 'from' | 'label' | 'paths'>;
 
 /** The results of one key. */
@@ -32,7 +32,9 @@ interface DeviceRow {
   removedMs: number;
   /** Two entries per path: the time of the value, and then the value, or NaN if there is none. */
   readonly numbers: number[];
-  /** Order of the report that last set each path. */
+  /**
+   * For each path, the device's own timestamp of the report that last set it. It identifies reports that arrive late.
+   */
   readonly orders: (ReportOrder | undefined)[];
 }
 
@@ -99,7 +101,9 @@ export class TotalTable {
       if (!this.#setsPath(properties, value, index)) continue;
       orders[index] = order;
       numbers[2 * index] = timeMs;
+      // A partial report does not clear the nested fields that it omits.
       if (value === null && readField(report, 'partial') === true) continue;
+      // A path that is only counted need not be a number, and is stored as 1. A missing value (`null`) becomes NaN.
       const number = value === null || needsNumber ? toNumber(value) : 1;
       numbers[2 * index + 1] = number;
       if (value !== null && Number.isNaN(number)) invalidPath = path;
@@ -153,6 +157,8 @@ export class TotalTable {
    */
   *sum({ results, maxAgeMs, everyMs }: TotalPlan, nowMs: number, known: Iterable<string> = []): Sliced<Totals> {
     const isFull = countSteps(stepsPerSlice);
+    // The *cells* of a key accumulate four numbers per path: count, sum, minimum and maximum. `fresh` omits expired
+    // values, and `all` includes them.
     const cells = new Map<string, { readonly fresh: number[]; readonly all: number[] }>();
     const createCells = (): number[] => this.#roots.flatMap(() => [0, 0, Infinity, -Infinity]);
     const open = (key: string) => {
@@ -215,6 +221,9 @@ export function totalToEvent(plan: RulePlan, key: string, timeMs: number, total:
   return { ...keyToMessage(plan, key), value: { timeMs, ...total } };
 }
 
+/**
+ * True if the topic patterns can match several tenants, because they name several or have a wildcard for the tenant.
+ */
 function spansTenants(patterns: readonly string[]): boolean {
   const tenants = [...new Set(patterns.map((pattern) => findBusTenant(pattern)))];
   return tenants.length > 1 || tenants.some((tenant) => tenant !== undefined && !tenantName.pattern.test(tenant));

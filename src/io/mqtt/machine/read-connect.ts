@@ -5,8 +5,8 @@ import type { PacketError } from './read-packet.js';
 import { readProperties } from './read-properties.js';
 
 /**
- * Result of parsing the first packet: a CONNECT, or a refusal. A refusal has the protocol level in which to respond,
- * and a packet error or `version` for an unsupported protocol level.
+ * Result of parsing the first packet: a CONNECT, or a refusal. A refusal has the protocol level in which to respond.
+ * Its `fault` is a packet error, or `version` for an unsupported protocol level.
  */
 export type ConnectResult =
   | ConnectPacket
@@ -17,6 +17,7 @@ export type ConnectResult =
  * devices, such as trailing bytes or ill-formed UTF-8. The caller MUST then validate each string that it uses.
  */
 export function readConnect(bytes: Uint8Array, lenient = false): ConnectResult {
+  // 0x10 is the first byte of a CONNECT. While the protocol level is unknown, refusals use level 4 (MQTT 3.1.1).
   if (bytes[0] !== 0x10) return refuse(4, 'malformed');
   const reader = openBody(bytes, lenient);
   const name = readString(reader);
@@ -45,6 +46,7 @@ function findLevel(name: string, levelByte: number): MqttLevel | undefined {
 }
 
 function readBody(reader: ByteReader, level: MqttLevel): ConnectPacket | PacketError {
+  // The flags are: 0x80 user name, 0x40 password, 0x20 will retain, 0x18 will QoS, 4 will, 2 clean start, 1 reserved.
   const flags = reader.u8();
   const keepAlive = reader.u16();
   if (!isIntact(reader) || !areFlagsValid(flags, level)) return 'malformed';

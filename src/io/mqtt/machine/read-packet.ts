@@ -61,6 +61,7 @@ function readRequest(
   return type === 0 || type === 15 ? 'malformed' : 'protocol-error';
 }
 
+/** The packet types 4 to 7. */
 const acknowledgeKinds = ['puback', 'pubrec', 'pubrel', 'pubcomp'] as const;
 
 function readPublish(head: number, reader: ByteReader, level: MqttLevel): PublishPacket | PacketError {

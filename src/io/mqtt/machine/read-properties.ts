@@ -48,6 +48,7 @@ type Draft = { -readonly [Name in keyof Properties]: Properties[Name] } & { user
 
 const userPropertyId = 0x26;
 
+/** The property identifiers that each packet type may carry (MQTT 5, table 2-4). */
 const allowedIds: Readonly<Record<PropertyContext, ReadonlySet<number>>> = {
   connect: new Set([0x11, 0x15, 0x16, 0x17, 0x19, 0x21, 0x22, 0x26, 0x27]),
   connack: new Set([
@@ -139,6 +140,7 @@ function readFlagOrNumber(reader: ByteReader, id: number, found: Draft): boolean
   }
 }
 
+/** Reads any remaining property. The id has been validated, so the default case is the Reason String (0x1f). */
 function readStringOrBytes(reader: ByteReader, id: number, found: Draft): boolean {
   switch (id) {
     case 0x03:

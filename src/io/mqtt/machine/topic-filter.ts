@@ -117,8 +117,10 @@ function isHiddenFromWildcard(wildcard = '', level = ''): boolean {
 /**
  * Returns the recipient of a point-to-point topic, whose messages go to one client only. That is the client id in
  * `$p2p/{clientId}/…` or, if `hasParents` is set (the broker's option `p2p`), in `{parent}/p2p/{clientId}`, where the
- * parent is any first level. The recipient always belongs to the topic's tenant. Returns `undefined` for any other
- * topic.
+ * parent is any first level. Returns `undefined` for any other topic.
+ *
+ * The topic of a tenant, a customer who shares the cluster, begins with `$tenant/{name}/`. Its recipient is a client of
+ * that tenant, so the id gets the tenant's prefix.
  */
 export function findRecipient(topic: string, hasParents: boolean): string | undefined {
   if (!topic.includes('p2p/')) return undefined;
@@ -126,7 +128,8 @@ export function findRecipient(topic: string, hasParents: boolean): string | unde
   const tenant = isTenantMqttTopic(topic) ? levels.splice(0, 2)[1] : undefined;
   const clientId = findNamedClient(levels, hasParents);
   if (clientId === undefined) return undefined;
-  // No client can connect with a tenant-qualified id. Return the empty id, which no connected client has.
+  // A topic must not reach another tenant's client by naming its prefixed id. Return the empty id, which no connected
+  // client has.
   return findTenant(clientId) === undefined ? toClusterName(tenant, clientId) : '';
 }
 

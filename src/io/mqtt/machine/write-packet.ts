@@ -153,6 +153,7 @@ export function writeProperties(writer: ByteWriter, properties: Properties): voi
 
 type PropertyType = 'u8' | 'u16' | 'u32' | 'text' | 'bytes';
 
+/** The name, identifier and wire type of each property that occurs at most once. */
 const propertyList: readonly (readonly [
   Exclude<keyof Properties, 'subscriptionIds' | 'userProperties'>,
   number,

@@ -53,7 +53,7 @@ const [firstTailIndex, payloadIndex] = [4, 8];
 /**
  * Writes a large PUBLISH as two parts: a prefix for this subscriber, and a tail that all subscribers share. Returns
  * `undefined` if `writePublish` is at least as cheap. `routed` is the message that all subscribers share, and holds the
- * cache. `message` is either the same object, or the variant of it that a tenant's client sees.
+ * cache. `message` is either the same object or, for a client of a tenant, a variant of it as that client sees it.
  */
 export function splitPublish(
   level: MqttLevel,
@@ -101,6 +101,7 @@ function copyTemplate(template: Uint8Array, head: number, packetId: number): Uin
   const bytes = shortLivedBytes(template.length);
   bytes.set(template);
   bytes[0] = head;
+  // The mask 6 selects the QoS bits. A QoS 0 packet has no packet identifier.
   if ((head & 6) === 0) return bytes;
   const at = findTopicEnd(bytes);
   bytes[at] = packetId >>> 8;

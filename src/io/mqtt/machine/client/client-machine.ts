@@ -36,7 +36,13 @@ export interface ClientEffects<Token> {
   published(token: Token, code: number): void;
   /** Called once per `subscribe` call, with the reason codes in the order of its filters. */
   subscribed(packetId: number, codes: readonly number[]): void;
-  /** The connection has failed, and the driver must close it. No further callbacks follow. */
+  /**
+   * The connection has failed, and the driver must close it. No further callbacks follow. The kinds are:
+   * - `refused`: the server has rejected the login, or has disconnected for a reason that no single message caused.
+   * - `closed`: any other DISCONNECT.
+   * - `silent`: the response timeout has expired.
+   * - `protocol`: the server has sent an invalid packet.
+   */
   failed(kind: 'refused' | 'silent' | 'closed' | 'protocol', reason: string): void;
 }
 
@@ -162,11 +168,13 @@ export class ClientMachine<Token> {
     this.#expectResponse(nowMs);
     this.#pendingPings += 1;
     this.#lastPingMs = nowMs;
+    // PINGREQ.
     this.#output.u16(0xc0_00);
   }
 
   /** Publishes a message. The caller must ensure that `capacity` is positive and the topic is valid. */
   publish(nowMs: number, message: ClientMessage, token: Token): void {
+    // A packet identifier of 0 sends the message at QoS 0.
     const packetId = message.qos === 0 || this.#server.terms.qosMax === 0 ? 0 : this.#nextId();
     if (!addPublish(this.#output, message, packetId, this.#server)) this.#effects.published(token, codes.tooLarge);
     else if (packetId === 0) this.#effects.published(token, 0);
@@ -226,6 +234,7 @@ export class ClientMachine<Token> {
 
   readonly #onPacket = (bytes: Uint8Array): FrameAction => {
     const packet = readServerPacket(bytes, this.#server.level);
+    // A string is a parse error. CONNACK must be the first packet, and must not come again.
     if (typeof packet === 'string' || (packet.kind === 'connack') !== (this.#state === 'connecting')) {
       this.#failProtocol();
     } else if (packet.kind === 'puback') this.#onPuback(packet.packetId, packet.code);

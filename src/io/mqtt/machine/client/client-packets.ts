@@ -1,3 +1,8 @@
+/**
+ * Encodes the packets that an MQTT client sends, and parses those that a server sends back. `level` is the protocol
+ * level: 3 is MQTT 3.1, 4 is MQTT 3.1.1, and 5 is MQTT 5.
+ */
+
 import { ByteReader, ByteWriter } from '../../../../base/bytes.js';
 import { utf8Length } from '../../../../base/text.js';
 import {
@@ -38,9 +43,12 @@ type ServerPacket =
 /** Parses one complete packet from a server. */
 export function readServerPacket(bytes: Uint8Array, level: MqttLevel): ServerPacket | PacketError {
   const head = bytes[0];
+  // The first byte is the packet type: 0xd0 is PINGRESP, 0x20 is CONNACK, and 0x90 is SUBACK. All other packets have
+  // the same format in both directions.
   if (head === 0xd0) return { kind: 'pingresp' };
   if (head !== 0x20 && head !== 0x90) return readPacket(bytes, level);
   const reader = openBody(bytes);
+  // In a SUBACK these two bytes are the packet identifier, and in a CONNACK the flags and the reason code.
   const first = reader.u16();
   const place = head === 0x20 ? 'connack' : 'acknowledge';
   // An older server refuses MQTT 5 with a CONNACK in its own format, which has no properties.
@@ -91,12 +99,13 @@ export function writeSubscribe(level: MqttLevel, packetId: number, filters: read
   });
 }
 
+/** Scratch buffer for the part of a PUBLISH between the fixed header and the payload. */
 const fields = new ByteWriter();
 const writtenProperties = new WeakMap<Properties, Uint8Array>();
 
 /**
- * Appends a PUBLISH to `output`. A `packetId` of 0 means QoS 0. Returns false, and appends nothing, if the packet is
- * larger than the server allows.
+ * Appends a PUBLISH to `output`. A `packetId` of 0 means QoS 0. `server.terms` has the limits from the server's
+ * CONNACK. Returns false, and appends nothing, if the packet is larger than the server allows.
  */
 export function addPublish(
   output: ByteWriter,
@@ -120,6 +129,7 @@ export function addPublish(
 
 function addProperties({ properties = noProperties, mark }: ClientMessage): void {
   const bytes = writtenProperties.get(properties) ?? propertiesToBytes(properties);
+  // A user property takes 5 bytes besides its strings: its identifier (0x26) and two lengths.
   fields.varint(bytes.length + (mark === undefined ? 0 : 5 + utf8Length(mark[0]) + utf8Length(mark[1])));
   fields.bytes(bytes);
   if (mark !== undefined) {
