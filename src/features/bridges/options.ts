@@ -1,4 +1,12 @@
-/** The fields that every bridge has. Those of each connector are in `connectors/options.ts`. */
+/**
+ * The schema of a bridge file. A bridge carries events between the bus and an external server. This file has the fields
+ * that every bridge has. Those of each connector, which is the code for one kind of server, are in
+ * `connectors/options.ts`.
+ *
+ * A `lateString` or a `bridgeSecret` is a string, `{ env: NAME }` or `{ file: PATH }`, and is read only when it is
+ * needed. `isOld` marks a deprecated field, `bare` sets the unit of a number that has none, and `single` accepts one
+ * item in place of a list.
+ */
 import type { Field, Group, Shape } from '../../config/field.js';
 import {
   boolean,
@@ -60,12 +68,13 @@ const tlsFields = fields({
   keyfile: having(nodeFile, { isOld: true }),
 });
 
+/** The TLS options. A certificate or key may be specified under its current name or under NanoMQ's, but not both. */
 const tls = converted(tlsFields, (given) => {
   if (!((given.ca && given.cacertfile) ?? (given.cert && given.certfile) ?? (given.key && given.keyfile))) return given;
   throw new Error('give ca, cert and key without cacertfile, certfile and keyfile');
 });
 
-/** How the bridge logs in. A server may have its own. */
+/** How the bridge logs in. An item of the server list may override these fields. */
 export const loginFields = fields({
   /** The user name for the server. */
   username: lateString,
@@ -124,7 +133,7 @@ const batch = fields(
 
 const queue = fields(
   {
-    /** Maximum size of each part's queue. */
+    /** Maximum size of each queue. A bridge has as many queues as `parts` specifies. */
     bytes: size({ defaultValue: defaultQueueSize }),
     /** Maximum number of messages in the queue. @defaultValue no limit */
     messages: count(),

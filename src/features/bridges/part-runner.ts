@@ -38,10 +38,11 @@ const spansPerMs = 20;
 /** Interval of the periodic check, which also renews the lease. */
 const checkIntervalMs = 1000;
 /**
- * With `when_split: one`, how long a node may send after a follower has confirmed it as the leader. The next leader
- * waits longer than this.
+ * With `when_split: one`, how long this node may send after each successful save of its progress, which proves that it
+ * is still the leader. The next leader waits longer than this.
  */
 const leaseMs = 4000;
+/** Timeout for finishing work in flight: the batches of a closing link, the last save, or one read of the queue. */
 const drainMs = 2000;
 /**
  * How long a write error must last before it raises a warning. A failover or a restart of the server should not raise
@@ -52,13 +53,16 @@ const errorGraceMs = 10_000;
 const topicCharsMax = 256 * 1024;
 
 /**
- * Runs one part of a bridge, which is one queue of outgoing messages with its connection to the external server. The
- * queue is a stream, and the runner exists only on its leader. `RunningBridge` creates a new runner whenever the leader
- * or the bridge file changes.
+ * Runs one part of a bridge, which is one queue of outgoing messages with its connection (link) to the external server.
+ * The queue is a stream, and the runner exists only on its leader. `RunningBridge` creates a new runner whenever the
+ * leader or the bridge file changes.
  *
  * The runner owns the part's `Sender`, `Receiver` and `ServerLinks`, and saves with the queue its progress, which
  * records the messages that are finished (delivered or dropped). It also decides whether the part may be connected:
  * only while this node is the leader, holds the lease, and is neither paused nor stopped.
+ *
+ * Some connectors confirm a message before their work for it is done. They track that work by message key in
+ * `file.endState`, which is saved with the progress.
  *
  * Invariants:
  * - Records are trimmed only after the progress that covers them is saved, unless the disk is full. A crash can
@@ -71,7 +75,9 @@ const topicCharsMax = 256 * 1024;
 export class PartRunner {
   readonly file: BridgeFile;
   readonly leader: QueueLeader;
+  /** The index of this part within the bridge. */
   readonly #part: number;
+  /** The dependencies that the classes of one bridge share. They are unrelated to `#part`. */
   readonly #parts: BridgeParts;
   readonly #deadLetters: DeadLetters;
   readonly #sender: Sender;
@@ -121,7 +127,10 @@ export class PartRunner {
       deadLetter: (message, reason, text) => this.#sender.deadLetterConfirmed(message, reason, text),
       countLost: (count) => this.#sender.countDropped('queue-limit', count),
     };
+    // `endStateAt` is the delivery count at which the connector state was saved. If it differs from `delivered`, an
+    // earlier release has delivered messages since, without updating that state.
     file.endState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
+    // `progress.node` is the last holder of the lease, or '' if there has been none.
     this.#leaseFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
     const dead = new DeadLetters(queueName(file.name, part), file.queue, parts);
     this.#deadLetters = dead;
@@ -202,6 +211,7 @@ export class PartRunner {
     if (from >= end) return { untilMs: Infinity, waitingKeys };
     const reader = this.leader.read(from);
     const chunk = await within(clock, drainMs, reader.next()).finally(() => reader.close());
+    // An entry without a `sequence` is a gap in the queue, whose time is unknown.
     const first = chunk?.find((entry) => !('sequence' in entry) || entry.sequence >= from);
     return { untilMs: first !== undefined && 'sequence' in first ? first.timeMs : 0, waitingKeys };
   }
@@ -285,6 +295,7 @@ export class PartRunner {
   /** Returns the server's error if messages cannot be written. */
   #findWriteError(): string | undefined {
     const links = this.#links;
+    // `trouble` is the error of the server while it keeps rejecting the messages of some forwarding rule or key.
     const { trouble } = this.#sender.window;
     if (links === undefined) return undefined;
     if (!this.#hasBacklog) return links.failover.active === undefined ? links.lastError : undefined;
@@ -292,6 +303,7 @@ export class PartRunner {
   }
 
   #updateWarning(): void {
+    // `concerns` holds the warnings that `scalebus status` shows.
     const { clock, concerns, name } = this.#parts;
     if (this.#findWriteError() === undefined) this.#lastHealthyMs = clock.now();
     const writeError = this.lastingWriteError;
@@ -305,6 +317,7 @@ export class PartRunner {
     });
   }
 
+  /** Runs periodically and soon after any progress. A strict queue is saved even if unchanged, to renew the lease. */
   #check(): void {
     this.#alarm.set(this.#parts.clock.now() + checkIntervalMs);
     this.#sender.skip(this.leader.log.first, 'queue-limit');
@@ -317,6 +330,7 @@ export class PartRunner {
       .finally(() => (this.#isSaving = false));
   }
 
+  /** Saves the progress, and then trims the finished records from the queue and renews the lease. */
   async #save(): Promise<void> {
     const { clock, self } = this.#parts;
     const beganMs = clock.now();
@@ -324,7 +338,9 @@ export class PartRunner {
     const sending = this.#sender.window.progress();
     const { endState } = this.file;
     this.#openSpans = sending.open.length + (endState?.keys.length ?? 0);
+    // `open` has the ranges `[first, next)` of unfinished records before the send `position`.
     const needed = sending.open[0]?.[0] ?? sending.position;
+    // Remember earlier versions of the forwarding rules for as long as records that were queued under them remain.
     const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, { needed, end: this.leader.log.next });
     const stored = endState?.toStored();
     const endStateAt = stored === undefined ? undefined : sending.delivered;
@@ -387,8 +403,13 @@ export class PartRunner {
     return { file: this.file, parts: this.#parts, leader: this.leader, past: this.#progress.past, progress };
   }
 
+  /**
+   * Finds the retained MQTT messages that are still queued for the server, here or in another bridge. A subscription
+   * waits until they are sent, because the server would otherwise deliver older values.
+   */
   async #findRetained(selector: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined> {
     const { file } = this;
+    // `place` identifies the MQTT server, so that other bridges to the same server can be found.
     const { place } = file;
     const { filters } = selector;
     const [own, others] = await Promise.all([
@@ -417,6 +438,7 @@ export class PartRunner {
   }
 }
 
+/** Whether a dead letter came from the server, rather than being an outgoing message. */
 function isReceived({ headers }: StreamEvent): boolean {
   return readRouteMark(headers).kind === 'received';
 }

@@ -9,7 +9,9 @@ type Results = readonly AppendResult[];
 /** Maximum number of records that wait in memory while the queue is unavailable or slow. Further ones are rejected. */
 const waitingMax = 200_000;
 const waitingBytesMax = 128 * 1024 * 1024;
-/** Errors that are not retried, like those of a bad message: the queue is reachable, and has rejected the write. */
+/**
+ * Errors with which a reachable queue has rejected the write. They are not retried, and neither are invalid messages.
+ */
 const refusalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['disk-full', 'disk-failed', 'invalid-options']);
 
 /**
@@ -45,6 +47,8 @@ export class QueueWriter {
    * record already.
    */
   write(record: NewRecord, mayRepeat = false): Promise<unknown> {
+    // `intake` has the counters that all writers of the bridge share on this node: `arriving` counts the records that
+    // wait in memory, and `missed` those that a queue has rejected.
     const { intake } = this.#parts;
     if (intake.arriving >= waitingMax || this.#bytes >= waitingBytesMax) {
       throw new ClusterError(
@@ -96,6 +100,7 @@ export class QueueWriter {
   }
 
   #updateDiskWarning(refusals: readonly ClusterError[]): void {
+    // `concerns` holds the warnings that `scalebus status` shows.
     const { concerns, name } = this.#parts;
     const diskError = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
     if (diskError === undefined || this.#isStopped) return this.#clearWarning?.();
@@ -112,14 +117,18 @@ export class QueueWriter {
     const { queues, clock, log, name: bridge } = this.#parts;
     const refuseAll = (error: unknown): Results =>
       records.map(() => ({ error: ClusterError.from(error, 'unavailable') }));
+    // Retry every 200 ms until this writer is stopped. `retryWhile` then returns `undefined`.
     const plan = { budget: 'bridges', pause: 200, isWanted: () => !this.#isStopped };
     const ended = await retryWhile(clock, plan, async (attempt) => {
+      // `appendNew` skips the check for duplicate ids, which is only safe if no earlier attempt can have stored a
+      // record.
       const isNew = attempt === 1 && this.#possibleDuplicates === 0;
       const results = await (isNew ? queues.appendNew(this.#stream, records, send) : send()).catch(refuseAll);
       const transientError = resultsToErrors(results).find(
         (error) => !isBadMessage(error) && !refusalCodes.has(error.code),
       );
       if (transientError === undefined) return results;
+      // Warn once, after about half a minute, so that an ordinary change of the leader logs nothing.
       if (attempt === 130) {
         log.warn('messages wait in memory for the queue of a bridge', { bridge, error: transientError.message });
       }

@@ -34,6 +34,7 @@ export async function* readHistory(
       }
     } catch (error) {
       errors.push(`${entry.label}: ${file.secrets.describe(error)}`);
+      // Another server would start from the beginning, and so repeat the points that were already yielded.
       if (hasBegun) break;
     } finally {
       cancel.cancel();

@@ -37,7 +37,7 @@ import { mayEndOwnLoop, type Route } from './file/read-routes.js';
  * default options.
  */
 const concurrencyMax = 256;
-/** Number of message ids in each of the two generations of the deduplication cache. */
+/** Size of the deduplication cache. It holds the most recent message ids, in two generations of this size. */
 const idsMax = 50_000;
 const retryDelayMaxMs = 2000;
 /**
@@ -91,6 +91,8 @@ export class Receiver {
     const batch: ReceivedMessage[] = [];
     for (const letter of letters) {
       const { headers, value, key } = letter;
+      // The bridge may have been edited since the letter was stored. `among` lists the fingerprints (`traits`) that its
+      // routes had then, and `index` is the letter's position in that list.
       const { index, among } = readRouteMark(headers);
       const route = among === undefined || index < 0 ? index : followRoute(among.split(','), index, after);
       if (route === undefined) {
@@ -145,6 +147,7 @@ export class Receiver {
     }
   }
 
+  /** Maps a message and publishes it. `unheard` means that it was published, but had no subscriber. */
   async #publish(route: Route, message: ReceivedMessage): Promise<'filtered' | 'published' | 'unheard'> {
     const { self, name } = this.#parts;
     const { payload, key, unreadable } = message;
@@ -160,6 +163,8 @@ export class Receiver {
     };
     if (route.where?.(event) === false) return 'filtered';
     const topic = route.topic(event);
+    // These two headers prevent loops: this bridge does not forward the event, and no bridge sends it back to the
+    // server and topic that it came from.
     headers[fromHeader] = loopMark(name, topic);
     const place = this.#findPlace(route);
     if (place !== undefined) headers[backHeader] = backMark(place, message.topic, topic);
@@ -174,7 +179,10 @@ export class Receiver {
     return local + nodes + groups > 0 ? 'published' : 'unheard';
   }
 
-  /** Returns the server (`place`) to which no bridge may send this subscription's messages back. */
+  /**
+   * Returns the id of the server (`place`) to which no bridge may send this route's messages back. Returns `undefined`
+   * if they may go back, because the route's own condition or mapping may be meant to end the loop.
+   */
   #findPlace(route: Route): string | undefined {
     return mayEndOwnLoop(route) ? undefined : this.#file.place;
   }
@@ -211,6 +219,8 @@ export class Receiver {
         timeoutMs: ackTimeoutMs,
       });
       const { missing, dropped, confirmed } = report;
+      // A retry that has reached nobody is no success: the subscriber that missed the first attempt may still be
+      // offline.
       const isReceived = attempt === 1 || confirmed.length + report.local > 0;
       if (missing.length + dropped === 0 && isReceived) return report;
       if (attempt >= sending.attempts || missing.some(({ why }) => why === 'handler-failed')) {
@@ -253,7 +263,7 @@ export class Receiver {
     received.dead += 1;
   }
 
-  /** Records an id. Returns false if it was already known. */
+  /** Records an id. Returns false if it is a duplicate. Very long ids are not recorded, to limit the memory use. */
   #remember(id: string): boolean {
     if (this.#ids.has(id)) return false;
     if (id.length <= 512) this.#ids.set(id, true);

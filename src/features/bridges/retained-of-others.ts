@@ -36,25 +36,28 @@ export async function findRetainedOfOthers(requester: Requester): Promise<readon
 }
 
 async function queryBridge(requester: Requester, name: string): Promise<readonly WaitingRetained[]> {
+  // A queue has unsent messages if its `oldest` unfinished sequence is before its `end`.
   const busy = (await findQueues(requester, name)).filter(({ oldest, end }) => oldest < end);
   const found = await Promise.all(busy.map((queue) => queryQueue(requester, name, queue)));
   return found.filter((waiting) => waiting !== undefined);
 }
 
 /**
- * Polls until every queue of the bridge has reported its state. A queue has no runner while its node starts or its
- * leader moves.
+ * Polls until every queue of the bridge has reported its state. A bridge has one queue per part, numbered from 0. A
+ * queue does not report while its node starts or its leader moves.
  */
 async function findQueues(requester: Requester, name: string): Promise<readonly QueueState[]> {
   const { file, parts, place, cancel } = requester;
   const { clock, others, queues } = parts;
   const untilMs = clock.now() + file.connectTimeoutMs;
   for (;;) {
+    // `isSender` is true once any node has confirmed that this bridge sends to the same server.
     const { states, isSender, errors } = await others.queues(name, place);
     let missing = 0;
     while (states.some(({ part }) => part === missing)) missing += 1;
     const failure = isSender ? undefined : errors.find((error) => readField(error, 'code') !== 'not-found');
     if (failure !== undefined) warnQueryFailed(requester, name, failure);
+    // Done if the bridge is irrelevant, or if no queue exists beyond those that have reported.
     if (!isSender || !queues.has(queueName(name, missing)) || cancel.cancelled) return states;
     // `not-found` comes from an earlier release, which does not have this method.
     if (clock.now() >= untilMs || errors.some((error) => readField(error, 'code') === 'not-found')) {
@@ -65,6 +68,7 @@ async function findQueues(requester: Requester, name: string): Promise<readonly 
   }
 }
 
+/** Finds the topics of the retained messages in one queue, with a promise that resolves once they are sent. */
 async function queryQueue(requester: Requester, name: string, queue: QueueState): Promise<WaitingRetained | undefined> {
   const { file, parts, place, filters, cancel } = requester;
   let found: FoundRetained | undefined;

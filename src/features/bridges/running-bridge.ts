@@ -12,7 +12,7 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Intake } from './intake.js';
 import { PartRunner } from './part-runner.js';
 
-/** Time that a node gives each node ahead of it to create a missing queue. */
+/** Nodes try to create a missing queue in turns. This is how long a node waits for each node that is ahead of it. */
 const turnMs = 400;
 const turnsMax = 5;
 
@@ -27,6 +27,7 @@ const turnsMax = 5;
 export class RunningBridge {
   readonly intake: Intake;
   readonly runners: Map<number, PartRunner> = new Map();
+  /** The dependencies and counters that the classes of this bridge share. Unrelated to the bridge's parts. */
   readonly #parts: BridgeParts;
   readonly #alarm: Alarm;
   readonly #unlisten: Unlisten;
@@ -100,6 +101,7 @@ export class RunningBridge {
   }
 
   async #reconcileAll(): Promise<void> {
+    // `concerns` holds the warnings that `scalebus status` shows.
     const { queues, clock, concerns, log, name } = this.#parts;
     // Queues left over from a version with more parts are still drained.
     let length = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
@@ -137,6 +139,7 @@ export class RunningBridge {
     if (isNeeded()) await queues.define(stream, this.#file.queue);
   }
 
+  /** Ensures that a part has a runner with the current file exactly if this node leads its queue. */
   async #reconcilePart(part: number): Promise<void> {
     const { queues, name } = this.#parts;
     const file = this.#file;
@@ -153,11 +156,13 @@ export class RunningBridge {
     if (leader === findLeader()) this.runners.set(part, new PartRunner(file, this.#parts, { part, leader }, progress));
   }
 
+  /** Loads how far the queue has been sent. Progress that belongs to an earlier stream of the same name is ignored. */
   async #loadProgress(leader: QueueLeader): Promise<Progress> {
     const { queues, name } = this.#parts;
     const bytes = leader.loadProgress();
     const stored = bytes === undefined ? undefined : bytesToProgress(bytes);
     if (stored?.queue === leader.log.id) return fitProgress(stored, leader.log.next);
+    // `origin` marks the bridge's messages for loop detection. All parts must share it, so it derives from queue 0.
     const { id = leader.log.id } = await (await queues.open(queueName(name, 0))).info();
     return { ...initialProgress, queue: leader.log.id, origin: toOrigin(id) };
   }

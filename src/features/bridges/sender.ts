@@ -19,6 +19,7 @@ import { estimateRetainedBytes, Forwards, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
 
 export interface SenderParts extends BridgeParts {
+  /** The queue, on the node that leads its stream. */
   readonly leader: QueueLeader;
   readonly dead: DeadLetters;
   /** `undefined` while this node may not send. */
@@ -45,7 +46,9 @@ export class Sender {
   readonly window: SendWindow<Outgoing>;
   readonly #file: BridgeFile;
   readonly #parts: SenderParts;
+  /** The bridge's forwarding rules, which map a record to a message for the server. */
   readonly #forwards: Forwards;
+  /** The id of this bridge in the headers of its messages, by which it recognises them if they come back. */
   readonly #origin: string;
   readonly #alarm: Alarm;
   #reader: ReturnType<QueueLeader['read']> | undefined;
@@ -108,6 +111,8 @@ export class Sender {
     text: string,
   ): Promise<void> {
     const { dead, self: source } = this.#parts;
+    // The route header lets a replay find the forwarding rule again. `among` has the fingerprints of the rules, and the
+    // empty `waiter` means that no node waits for a receipt.
     const among = this.#forwards.match(message.topic, true)[0]?.among;
     const headers = { [routeHeader]: routeMarkToString({ kind: 'sent', index: 0, waiter: '', among }) };
     await dead.add({ ...message, source, headers }, `${reason}: ${this.#file.secrets.describe(text)}`);
@@ -130,11 +135,13 @@ export class Sender {
     const { leader, clock, log, name: bridge } = this.#parts;
     this.#isReading = true;
     try {
+      // `window.wanted` is the sequence of the next record that the window expects.
       const chunk = await (this.#reader ??= leader.read(this.window.wanted)).next();
       if (chunk === undefined || this.#isStopped) return;
       const nowMs = clock.now();
       for (const entry of chunk) {
         if (!('sequence' in entry)) {
+          // The entry is a gap: records that were removed from the queue, or are corrupt.
           this.skip(Math.max(entry.to, entry.from + 1), entry.reason === 'removed' ? 'queue-limit' : 'damaged');
         } else if (entry.sequence >= this.window.wanted) {
           const writing = this.#take(nowMs, entry);
@@ -197,6 +204,9 @@ export class Sender {
     this.window.add(nowMs, item, true);
   }
 
+  /**
+   * Adds a record whose mapping has failed. It is never sent, and occupies the window until its dead letter is stored.
+   */
   #addUnmappable(nowMs: number, record: StreamEvent, error: unknown): void {
     const item: Outgoing = {
       sequence: record.sequence,
@@ -223,7 +233,7 @@ export class Sender {
         reason: this.#file.secrets.describe(retry.reason),
       });
     }
-    // A skipped message already has its receipt.
+    // Only messages that are still in the stage `sent` need a receipt. One that an operator has skipped already got it.
     const awaited = this.#file.ack === 'delivered' ? batch.filter(({ stage }) => stage === 'sent') : [];
     for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#deadLetter(givenUp);
     if (awaited.length > 0) this.#sendReceipts(awaited.filter(({ stage }) => stage === 'finished'));
@@ -248,6 +258,7 @@ export class Sender {
     this.run();
   }
 
+  /** Reports the delivery, or the `failure`, of each message to the node on which its publisher waits (`waiter`). */
   #sendReceipts(items: readonly Outgoing[], failure?: string): void {
     const { sendReceipts, logger, name: bridge } = this.#parts;
     const byNode = new Map<string, Receipt[]>();

@@ -30,14 +30,18 @@ export interface LinkUser {
   readonly origin: string;
   /** Undefined if the part has no subscriptions. */
   readonly deliver: ((batch: readonly ReceivedMessage[]) => Promise<void>) | undefined;
+  /**
+   * Finds the retained MQTT messages that are still queued for the server, so that a subscription can wait for them.
+   */
   findRetained(selector: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined>;
+  /** Counts messages that the connector resends by itself, such as when it splits a batch. */
   readonly onRepeated: (count: number) => void;
   onOpen(): void;
   /** Called when the link has closed. Batches in flight will get no response. */
   onClosed(): void;
 }
 
-/** The connector's latest description of what it is waiting for. It is added to a timeout error. */
+/** `words` is the connector's latest description of what it is waiting for. It is added to a timeout error. */
 interface Wait {
   words?: string;
 }
@@ -83,6 +87,7 @@ export class ServerLinks {
   readonly #alarm: Alarm;
   readonly #log: LimitedLog;
   readonly #staleSessions: StaleSessions;
+  /** Runs probes and the ending of old sessions one at a time, if the connector requires that (`probesInTurn`). */
   readonly #serialize: Serializer;
   readonly #stopped = new CancelSource();
   readonly #effects: FailoverEffects = {
@@ -135,6 +140,7 @@ export class ServerLinks {
       const failures = await (bus.tracing === undefined ? response : traceBatch(bus.tracing, name, batch, response));
       if (this.#attempt === attempt && failures.length < batch.length) this.failover.delivered();
       onResponse(failures);
+      // If the outcome of every message is unknown, the response does not show that the server works.
       if (failures[0]?.kind === 'unclear' && failures.length === batch.length) return;
       this.#failedSenders = 0;
       this.#lastError = undefined;
@@ -177,6 +183,7 @@ export class ServerLinks {
     if (this.#file.connector.endSession !== undefined) void this.#staleSessions.use(server, attempt.cancel);
   }
 
+  /** Ends the bridge's session on a server that it no longer uses. Resolves with true if there was one. */
   async #endSession(left: number, active: number, cancel: CancelToken): Promise<boolean> {
     const context = this.#context(cancel, () => undefined);
     return (
@@ -194,6 +201,7 @@ export class ServerLinks {
     });
   }
 
+  /** Tracks work in flight, and fails the attempt if the work rejects. */
   #watch(attempt: Attempt, work: Promise<unknown>): void {
     attempt.working.add(work);
     work.then(
@@ -212,7 +220,8 @@ export class ServerLinks {
     });
     this.#lastError = error;
     if (attempt.hasSent === true) this.#failedSenders += 1;
-    // A server that is slow to fail each batch would otherwise seem to have worked for a while.
+    // `Failover` retries a server immediately if its link was open for a while. A server that timed out, or that keeps
+    // failing its batches, must not get that retry just because it was slow to fail.
     const isSilent = this.#failedSenders > 1 || readField(cause, 'code') === 'deadline-exceeded';
     this.failover.failed(this.#parts.clock.now(), error, isSilent, findRetryAfterMs(cause));
     attempt.cancel.cancel();
@@ -221,6 +230,7 @@ export class ServerLinks {
     this.#tick();
   }
 
+  /** Closes the current link in an orderly way, after giving work in flight `drainMs` to finish. */
   async #leave(drainMs: number): Promise<void> {
     const attempt = this.#attempt;
     if (attempt === undefined) return;
@@ -267,6 +277,7 @@ export class ServerLinks {
     this.#tick();
   }
 
+  /** Resolves the address, credentials and TLS options of a server. It does not connect. */
   #open(index: number): Promise<BridgeServer> {
     const entry = must(this.#file.servers[index], 'a server of the list');
     return entry.open(this.#file.tlsSchemes.includes(entry.scheme));

@@ -9,7 +9,7 @@ import type { BridgeFile } from './file/read-bridge.js';
  */
 export type EndSession = (left: number, active: number, cancel: CancelToken) => Promise<boolean>;
 
-/** Maximum number of consecutive connections in one attempt, which determines its timeout. */
+/** Maximum number of connections that a connector opens, one after the other, to end a session. It sets the timeout. */
 const connectionsMax = 7;
 /** Delay between attempts, in probe intervals. */
 const probesBetween = 12;

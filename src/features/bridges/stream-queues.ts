@@ -17,6 +17,8 @@ import {
  * messages. Any node appends to it, and its leader reads it and stores the send progress with it.
  */
 export function createQueues(streams: NodeStreams): Queues {
+  // `local` hosts the streams of this node, and is undefined without a data directory. `directory` lists the streams
+  // and nodes of the cluster.
   const { self, directory, local, codec } = streams.parts;
   const leaders = new WeakMap<HostedStream, QueueLeader>();
   return {
@@ -49,8 +51,8 @@ export function createQueues(streams: NodeStreams): Queues {
 }
 
 /**
- * Appends on the local leader, without the index of ids. Nobody reads the receipts, so all records share that of the
- * last one.
+ * Appends on the local leader, and skips the check for duplicate ids. Callers only read the errors among the results,
+ * so all stored records share one receipt, which has the last sequence.
  */
 async function writeLocally({ leader }: HostedStream, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
   const receipt = { sequence: 0, repeated: false };
@@ -66,12 +68,14 @@ async function writeLocally({ leader }: HostedStream, records: readonly NewRecor
   return results;
 }
 
+/** Gives a bridge access to a queue that this node leads. */
 function createLeader(hosted: HostedStream, { parts, readingCapacity }: NodeStreams): QueueLeader {
   const { log, name } = hosted.leader;
   const { copies = 1, strict: isStrict = false } = hosted.definition;
   return {
     log,
     isStrict,
+    // Both sides of a network partition can lead a replicated queue that is not strict. Their records merge afterwards.
     canMerge: copies > 1 && !isStrict,
     findAgeMs: (from) => findLogLag(log, from, parts.clock).findOldestMs(),
     loadProgress: () => hosted.loadOwnerState(),
@@ -91,6 +95,7 @@ function createLeader(hosted: HostedStream, { parts, readingCapacity }: NodeStre
         const entries: (StreamEvent | StreamGap)[] = [];
         const add = (entry: StreamEvent | StreamGap): void => void entries.push(entry);
         for (const slice of batchesToSlices(chunk.batches)) {
+          // Large records are decoded ahead in time slices, so that they do not block the event loop.
           const decoding = readingCapacity?.prepareLarge(reader, slice, () => isOpen);
           if (decoding !== undefined) await decoding;
           if (!isOpen) return undefined;

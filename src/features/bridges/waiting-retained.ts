@@ -14,7 +14,10 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
 
-/** One queue of a bridge, with its send progress. `past` has the earlier versions of the bridge's forwards. */
+/**
+ * One queue of a bridge, with its send progress. `parts` has the bridge's shared dependencies, and `past` the earlier
+ * versions of its forwarding rules (forwards), under which older records were queued.
+ */
 export interface Backlog {
   readonly file: BridgeFile;
   readonly parts: BridgeParts;
@@ -25,9 +28,12 @@ export interface Backlog {
 
 interface Wait {
   readonly parts: BridgeParts;
+  /** The sequence of the last record to wait for. */
   readonly last: number;
+  /** Returns the sequence of the first record that is not finished. */
   readonly findOldest: () => number | Promise<number>;
   readonly pollIntervalMs: number;
+  /** How long the queue may make no progress before the wait is abandoned. */
   readonly standstillMs: number;
 }
 
@@ -54,7 +60,10 @@ export async function findWaitingRetained(
   return { topics: new Set(found.topics), isPartial: found.isPartial, sent };
 }
 
-/** Like `findWaitingRetained`, without the promise. `charsMax` limits the total length of the topics. */
+/**
+ * Like `findWaitingRetained`, without the promise. `charsMax` limits the total length of the topics. In the result,
+ * `isPartial` means that topics were omitted, and `last` is the sequence of the last selected message.
+ */
 export async function readRetained(
   backlog: Backlog,
   selector: WantedRetained,
@@ -66,6 +75,8 @@ export async function readRetained(
   let [last, chars, isPartial] = [0, 0, false];
   for await (const records of readWaiting(backlog, cancel)) {
     for (const record of records) {
+      // Skip the mapping of records that cannot be retained. With `isFlagAdded`, the bridge may set the retain flag
+      // itself.
       if (!selector.isFlagAdded && record.headers['mqtt-retain'] !== '1') continue;
       const message = await findMessage(backlog.parts.clock, forwards, record);
       if (message === undefined || !selector.has(message)) continue;
@@ -110,6 +121,7 @@ async function* readWaiting({ leader, progress }: Backlog, cancel: CancelToken):
     while (next < end) {
       const chunk = await reader.next();
       if (chunk === undefined) return;
+      // An entry without a `sequence` is a gap in the queue, which ends at `to`.
       for (const entry of chunk) next = Math.max(next, 'sequence' in entry ? entry.sequence + 1 : entry.to);
       yield chunk.flatMap((entry) => ('sequence' in entry && isWaiting(entry.sequence) ? entry : []));
     }
@@ -121,6 +133,8 @@ async function* readWaiting({ leader, progress }: Backlog, cancel: CancelToken):
 
 async function findMessage(clock: Clock, forwards: Forwards, record: StreamEvent): Promise<BridgeMessage | undefined> {
   try {
+    // The origin only affects the headers for loop detection, so it can be empty. A large value is mapped in time
+    // slices.
     const message = forwards.toMessage(record, '');
     return 'payload' in message ? message : await findCodecQueue(clock).run(message);
   } catch {

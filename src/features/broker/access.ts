@@ -24,7 +24,7 @@ export interface BrokerGrant extends BrokerRights {
   readonly untilMs?: number;
   /** Whether the client may act as a device. If omitted, the permissions for the device's topics decide. */
   readonly allows?: (device: DeviceRef) => boolean;
-  /** The `pass` that `devices.authenticate` returns. */
+  /** Extra information for the device gateway, as `devices.authenticate` returns it in `pass`. */
   readonly pass?: LoginPass | undefined;
   /** Overrides the option `packetsPerSecondMax` for this client. */
   readonly packetsPerSecondMax?: number;

@@ -26,6 +26,7 @@ export interface AuthExchangeDeps {
  */
 export class AuthExchange {
   readonly #deps: AuthExchangeDeps;
+  /** `waiting` for the client's next AUTH, `asking` the application for the next step, or `over`. */
   #state: 'asking' | 'waiting' | 'over' = 'waiting';
 
   constructor(deps: AuthExchangeDeps) {

@@ -84,6 +84,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #unlisten: Unlisten | undefined;
   /** The client's session. Undefined until `open`. */
   #entry: SessionEntry | undefined;
+  /** The dependencies that `#incoming` and `#requests` share. */
   #partDeps: ClientPartDeps | undefined;
   #incoming: IncomingMessages | undefined;
   #requests: SubscriptionRequests | undefined;
@@ -157,8 +158,12 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return this.#deps.connect.will !== undefined;
   }
 
+  /**
+   * Keeps the client's devices online while it moves to another node, until the returned function is called. Returns
+   * `undefined` if its next connection might not take the devices over.
+   */
   keepDevicesOnline(): (() => void) | undefined {
-    // A persistent session shows that the client id is stable across connections.
+    // A persistent session shows that the client id is stable, and a subscription to commands claims the device again.
     const isRecognized = this.#entry?.isStored === true || this.#device?.takesCommands === true;
     return isRecognized ? this.#device?.postponeEnd() : undefined;
   }
@@ -232,6 +237,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       principal,
       user: this.user,
       holding: this.holding,
+      // `undefined` means that the client may read everything, so the check can be skipped.
       mayRead:
         (this.#device ?? this.#deps.mount) === undefined && principal.readsAllMqtt
           ? undefined
@@ -259,6 +265,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#cancelExpiry?.();
     if (untilMs === undefined || this.#isClosed) return;
     const { clock } = this.#deps.context;
+    // `majorityMs` is the wall time on which most nodes agree.
     const leftMs = untilMs - majorityMs(clock);
     if (leftMs <= 0) return this.close(codes.connectTime, 'its login has expired');
     // The wall clock can jump, so check it again at least every hour.
@@ -281,6 +288,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return this.#onReason(packet);
   }
 
+  /** Receives the start of a packet that exceeds the size limit. */
   onLarge(start: Uint8Array): 'more' | 'stop' {
     return this.#openIncoming().onLarge(start);
   }
@@ -303,12 +311,16 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#end({ code: undefined, why: 'the connection was lost', how: 'none' });
   }
 
+  /**
+   * Whether a message may be delivered. A device gets neither the gateway's private topics nor its own reports back.
+   */
   mayRead(topic: string, publisher?: string): boolean {
     if (this.#deps.mount?.has(topic) === false || this.#device?.isPrivate(topic) === true) return false;
     const isEcho = publisher === this.clientId && this.#device?.isEcho(topic) === true;
     return !isEcho && this.#deps.principal.allows('mqtt-read', topic);
   }
 
+  /** The client as a member of shared subscriptions, or `undefined` if it has none. */
   get member(): GroupMember | undefined {
     const entry = this.#entry;
     if (entry?.hasGroups !== true) return undefined;
@@ -319,6 +331,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   /** Disconnects the client with a reason. */
   close(code: number, why: string, properties: Properties = {}): void {
     const { connection } = this.#deps;
+    // Process the buffered packets now, rather than lose them because they wait for their tenant's time slice.
     if (code === codes.takenOver) connection.skipTurns?.('takeover');
     if (code === codes.stopping || code === codes.useAnotherServer) {
       connection.skipTurns?.('stop');
@@ -343,16 +356,20 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     context.clock.setTimer(after(context.clock.now(), disconnectGraceMs), () => connection.destroy());
   }
 
+  /**
+   * Disconnects the client because its login is no longer valid, and ends its session unless `keepsSessions` is set.
+   */
   revoke({ why, keepsSessions, late }: Revocation): void {
     if (this.#isClosed) return;
     this.#deps.context.counters.revoked += 1;
-    // The login may be newer than the change. In that case the node that owns the stored session decides whether it
-    // ends.
+    // `late` is set if this node has learned of the change with a delay, so this login may be newer than the change. In
+    // that case the node that owns the stored session decides whether the session ends.
     const mayBeNew = late?.isCheckedHere === false;
     if (!keepsSessions && !mayBeNew && this.#entry !== undefined) this.#entry.session.expiryMs = 0;
     this.#end({ code: codes.notAuthorized, why, how: 'end', dropsWill: true });
   }
 
+  /** Sends a message to the client. Returns false if it is too large for the client, or outside its topic prefix. */
   publish(delivery: Delivery, dup: boolean): boolean {
     const { terms, mount } = this.#deps;
     const { message, qos, packetId, retain } = delivery;
@@ -361,6 +378,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const omitTopic = own?.topicAlias !== undefined && own.isAliasKnown;
     const seen = mount === undefined ? message : mount.unmount(message);
     const fields = { qos, packetId, dup, retain, own: own?.properties, omitTopic };
+    // A large packet is split into a prefix for this client and a tail that all subscribers share.
     const parts = splitPublish(terms.level, seen, fields, message);
     const isSent =
       parts === undefined ? this.#sendIfItFits(writePublish(terms.level, seen, fields)) : this.#sendIfItFits(...parts);
@@ -400,6 +418,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
    */
   #ownProperties({ message, subscriptionIds }: Delivery): OwnProperties | undefined {
     const { expiresAt, templates, topic } = message;
+    // `templates` are encoded packets that several clients share. An alias would prevent that sharing.
     const alias = templates === undefined ? this.#aliases?.find(topic) : undefined;
     if (expiresAt === undefined && subscriptionIds === undefined && alias === undefined) return undefined;
     const leftMs = expiresAt === undefined ? 0 : expiresAt - this.#deps.context.clock.now();
@@ -418,6 +437,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   #onAcknowledgement(packet: AcknowledgePacket): 'more' | 'stop' {
     const { kind, packetId, code } = packet;
+    // Packet ids above `packetIdMax` are reserved for device commands, which bypass the session.
     if (kind === 'pubrel') this.#openIncoming().onPubrel(packetId);
     else if (kind === 'puback' && packetId > packetIdMax) {
       this.#device?.onPuback(packetId, code);
@@ -509,6 +529,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'more';
   }
 
+  /** Disconnects the client for a protocol violation. */
   violate(code: number, why: string): 'stop' {
     const { context } = this.#deps;
     if (this.#isClosed) return 'stop';
@@ -532,8 +553,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
     this.#endWaits();
+    // `dropLostWill` returns true if the client has meanwhile lost the permission for the topic of its will.
     const keepsWill = !dropsWill && !dropLostWill(this.#deps);
     const will = keepsWill ? unpackWill(connect.will, willPairs) : undefined;
+    // The second argument says that the client has disconnected normally.
     this.#device?.end(code, dropsWill && code === undefined, will);
     context.onClient('disconnected', this);
     if (this.#entry !== undefined) context.leaveSession(this.#entry, why, keepsWill);

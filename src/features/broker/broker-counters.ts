@@ -75,15 +75,18 @@ export interface BrokerCounters {
   clientsLost: number;
   /** Writes that were confirmed without a second replica, because no other broker was there. */
   storedOnOneNode: number;
-  /** Requests to the owner of a slot that had to be repeated. */
+  /**
+   * Requests that had to be repeated to the owner of a slot, which is a partition of the sessions and retained
+   * messages.
+   */
   slotRetries: number;
-  /** Commands that their slot did not confirm within a minute. */
+  /** Requests to a slot that were not confirmed within a minute. */
   slotTimeouts: number;
   /** Stored records that could not be read. */
   unreadable: number;
   /** Clients that were disconnected by a limit, because another client took their device over, or because their client id is taken again and again. */
   evicted: number;
-  /** Messages on `{parent}/p2p/{clientId}` whose topic has subscribers. */
+  /** Direct messages on `{parent}/p2p/{clientId}` that the subscribers of their topic did not get. */
   hidden: number;
   /** Messages of devices with more user properties than an event can carry. */
   headersDropped: number;

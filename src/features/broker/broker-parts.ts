@@ -31,6 +31,9 @@ export interface BrokerParts {
 interface PartsDeps extends BrokerClusterDeps {
   readonly bus: BusApi & DirectTopicsDeps['bus'];
   readonly logger: Logger;
+  /**
+   * Set only with replication. It publishes a message, and waits until the streams, rules and bridges have stored it.
+   */
   readonly durablePublisher?: DurablePublisher | undefined;
   /** Whether no other node is in the cluster. */
   readonly isAlone: () => boolean;
@@ -40,6 +43,8 @@ interface PartsDeps extends BrokerClusterDeps {
 export function startBrokerParts(deps: PartsDeps): BrokerParts {
   const { clock, random, limits, counters, reports, bus, isAlone } = deps;
   const { events, sysEvents } = createEvents(deps, () => ({ cluster, busRoutes, shared }));
+  // Sessions are partitioned into slots. A slot stores jobs, such as a will to publish, and sends notices to the nodes
+  // of its clients. `text` is the full filter of a shared subscription.
   const cluster: BrokerCluster = new BrokerCluster(deps, {
     chooseMember: (text, message, except) => shared.choose(text, message, [except]),
     runJob: (job) => routes.runJob(job),
@@ -73,9 +78,11 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     cluster,
     busRoutes,
     events,
+    // Detects messages that nobody would receive, so that they skip routing.
     unheard:
       audience &&
       new NoSubscriberCheck({ clock, audience, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
+    // Controls how long a client's messages may wait to share a batch with others.
     pace: deps.durablePublisher?.pace,
     awaitsJobs: deps.durablePublisher !== undefined,
     observer: {

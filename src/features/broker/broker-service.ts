@@ -32,15 +32,18 @@ export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Pr
   const evacuate: Evacuate = (extraMs) => evacuation.run(extraMs);
   evacuationsOf(node).add(evacuate);
   const changed = new ChangedAccounts(node.parts.access, node.parts.clock);
+  // `findRights` is set if the account has lost a permission.
   const unlisten = broker.onRevoked((user, { findRights }) => {
     if (findRights !== undefined) changed.add(user);
   });
   const removeCheck = addReadinessCheck(node.startup, () =>
     evacuation.hasBegun ? 'mqtt broker: it moves its clients to other nodes' : broker.findOutage(),
   );
+  // If this node cannot store messages, disconnect the clients that wait for an acknowledgement, so they try another.
   const unlistenOutages = nodeSinksOf(node).onOutage(() => broker.releasePublishers());
   const handlers = { ...createHandlers(broker, changed), ...createMoveHandlers(node, broker, evacuation) };
   let known = new Map<string, string | undefined>();
+  // The address is not known yet. `advertise` replaces this registration with one that has it.
   let registration = node.rpc.register(brokerContract, handlers, { id: 'starting' });
   const instances = node.rpc.instances$(brokerContract).subscribe(() => {
     const others = node.rpc.instances(brokerContract).filter((instance) => instance.node !== node.name);

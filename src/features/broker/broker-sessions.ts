@@ -52,6 +52,7 @@ export interface OpenSessionRequest extends Pick<ConnectionRecord, 'user' | 'rem
 export type OnOpened = (opened: SessionEntry | number) => boolean;
 
 interface Connection {
+  /** The `open` command that was sent to the slot. */
   opening: OpenCommand;
   readonly client: SessionClient;
   /** The open session. Until it is open, a buffer for the notices from its slot. */
@@ -97,8 +98,9 @@ export class BrokerSessions {
   /**
    * Requests the session from its slot. `account` is the verified user, and no other user can take the session over.
    *
-   * Returns a function to call if the connection closes meanwhile. If that connection stayed recorded, the client's
-   * next attempt would publish its will and wait for it, and so would every further attempt.
+   * Returns a function to call if the connection closes meanwhile, which removes it from the slot again. Otherwise the
+   * client's next attempt would take over that dead connection and wait for its will, and so would every further
+   * attempt.
    */
   open(
     client: SessionClient,
@@ -135,6 +137,8 @@ export class BrokerSessions {
     cluster.outbox.post([slot], opening, (response) => {
       const proceed = (isPrepared: boolean): void =>
         this.#awaitWill(connection, isPrepared ? response : { kind: 'done', code: codes.unavailable }, onOpened);
+      // `takenOver` means that the id has a connection on another node. An `opened` session whose client has an
+      // authorizer (`asked`) first needs decisions for its stored subscriptions.
       if (response.kind === 'done' && response.code === codes.takenOver) {
         void this.#takeOver(connection, request, onOpened);
       } else if (asked === undefined || response.kind !== 'opened') proceed(true);
@@ -143,8 +147,8 @@ export class BrokerSessions {
   }
 
   /**
-   * Repeats `open` to take over an existing connection of this client id. It first waits briefly for a hang-up, because
-   * an abandoned attempt must not end that connection.
+   * Repeats `open` to take over an existing connection of this client id. It first waits briefly in case the new client
+   * has already closed its socket (a hang-up), because an abandoned attempt must not end the existing connection.
    */
   async #takeOver(connection: Connection, request: OpenSessionRequest, onOpened: OnOpened): Promise<void> {
     const { cluster, clock } = this.#deps;
@@ -156,8 +160,8 @@ export class BrokerSessions {
       await nextTurn(clock);
       await sleep(clock, 1);
     }
-    // Discard the notices for the tentative id. This node may have reported that id in a `check`, its list of
-    // connections for the slot, and the slot disconnects ids that it has not recorded.
+    // Discard the notices for the tentative id. This node may have listed that id when the slot last checked its
+    // connections, and the slot orders a disconnect for each id that it has not recorded.
     connection.entry = [];
     if (connection.isAbandoned || !this.#mayWait) return this.#onOpened(connection, done(codes.unavailable), onOpened);
     this.#byId.delete(opening.connection.id);
@@ -179,10 +183,11 @@ export class BrokerSessions {
   leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
     const opening = this.#byId.get(entry.connection)?.opening;
     if (opening === undefined) return;
-    // The will must not overtake the client's last messages.
+    // Flush the client's messages that wait for a batch (`pace`), so that the will does not overtake them.
     this.#deps.pace?.hurry(opening.clientId);
     this.#close(opening, entry.session.expiryMs, keepsWill);
     entry.end();
+    // Publishes the events that the session has deferred, so that they precede `offline`.
     entry.announce();
     this.#deps.events.publish('offline', opening, { reason });
   }
@@ -231,6 +236,10 @@ export class BrokerSessions {
     return true;
   }
 
+  /**
+   * Handles a notice from a slot: a `direct` message that is not stored, a packet of a stored session to `send`, or an
+   * order to `disconnect`. Notices for a session that is still opening are buffered.
+   */
   onNotice(notice: ConnectionNotice): void {
     const { cluster } = this.#deps;
     if (notice.kind === 'disconnect') this.#endWait(notice.connection);
@@ -263,6 +272,10 @@ export class BrokerSessions {
     reports.add('evicted', clientId, `${why}; give each client its own id`);
   }
 
+  /**
+   * Delivers a message that is not stored. `tried` lists the client ids that it was offered to, this one last. If it
+   * belongs to a shared subscription and cannot be delivered, another member gets it.
+   */
   #onDirect({ connection, message: bytes, terms, tried }: DirectNotice): void {
     const { cluster, reports, share } = this.#deps;
     const message = cluster.toMessage(bytes, 'a message of a shared subscription', tried.at(-1));
@@ -336,7 +349,7 @@ export class BrokerSessions {
     if (response.kind === 'opened') {
       const entry = resumed ?? new SessionEntry(this.#deps, opening, client, response);
       connection.entry = entry;
-      // A client that connects once per message is waiting for its acknowledgement.
+      // Do not delay the first messages for batching: a client that connects once per message waits for each one.
       this.#deps.pace?.hurry(opening.clientId);
       this.#deps.events.publish('online', opening, { sessionPresent: entry.isPresent });
       if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);

@@ -55,6 +55,7 @@ function resolveListeners(options: Options): BrokerSettings['listeners'] {
     const own = typeof given === 'string' ? { url: given } : given;
     return { ...resolveListener(own, tls), access: resolveAccess(own, options) };
   });
+  // If only some listeners verify users, a client of the others must not be able to claim one of those names.
   const isMixed = listeners.some(({ access }) => hasLogins(access));
   const [first, ...others] = listeners.map((listener) =>
     isMixed && !hasLogins(listener.access)
@@ -91,6 +92,7 @@ function resolveAccess(own: OwnAccess & { readonly url: string }, options: Optio
   };
 }
 
+/** Throws if `allowAnonymous: false` contradicts the logins of a listener. */
 function checkClosed(url: string, isOpen: boolean, logins: readonly ResolvedLogin[]): void {
   if (isOpen) {
     throw new ClusterError('invalid-options', `option allowAnonymous: nobody could connect to ${url}; give logins`);

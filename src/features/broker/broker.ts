@@ -96,6 +96,7 @@ export class Broker implements PacketOwner {
   readonly #keeping: SessionReplication;
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
+  /** Closed connections whose buffered packets are not processed yet. */
   readonly #closed: ClosedConnections = new Map();
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
@@ -118,6 +119,7 @@ export class Broker implements PacketOwner {
     this.#keeping = toSessionReplication(limits, deps.copies);
     const users =
       deps.users ??
+      // `usual` sets the default quotas.
       new UserQuotas(new Usage({ clock }), { usual: limits.quotas, verifiesUsers: deps.gate.verifiesUsers });
     const reports = new ClientReports(deps);
     this.#parts = startBrokerParts({ ...deps, log, reports, users, keeping: this.#keeping });
@@ -255,6 +257,10 @@ export class Broker implements PacketOwner {
     return (this.#stopping ??= stopBroker(this.#parts, this.#clients, this.#context, this.mover));
   }
 
+  /**
+   * Waits for readiness for at most `strictStartMs`. After that, it resolves anyway and warns until the broker is
+   * ready.
+   */
   async #whenReadyOrLate(): Promise<void> {
     const { clock, logger } = this.#deps;
     const { ready } = this.#parts.cluster;
@@ -313,6 +319,7 @@ export class Broker implements PacketOwner {
 
   #openSession(...[client, request, onOpened]: Parameters<BrokerContext['openSession']>): (() => void) | undefined {
     const { cluster, sessions } = this.#parts;
+    // A verified account protects the session from being taken over by another user.
     const account = this.#deps.gate.verifiesUsers ? (request.user ?? '') : undefined;
     if (this.#stopping !== undefined || !cluster.isReady) onOpened(codes.unavailable);
     else if (cluster.outbox.isFull) onOpened(codes.busy);

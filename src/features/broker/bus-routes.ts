@@ -40,7 +40,9 @@ export interface BusRoutesDeps {
   /** Whether no other node is in the cluster. */
   readonly isAlone: () => boolean;
   readonly durablePublisher: DurablePublisher | undefined;
+  /** Whether an acknowledgement waits until the subscribers on the bus have received a message, or have handled it. */
   readonly confirm: 'delivered' | 'handled';
+  /** Whether `{parent}/p2p/{clientId}` addresses a single client. */
   readonly p2p: boolean;
   readonly publisherHeader: boolean;
   /** Called before a new retained message is delivered to the clients of this node. */
@@ -70,6 +72,7 @@ export class BusRoutes {
   readonly #deps: BusRoutesDeps;
   readonly #router = new Router(() => void (this.revision += 1));
   readonly #interest: Interest;
+  /** Events whose values take long to encode as payloads, and the events that are queued behind them. */
   readonly #waiting: WaitingEvents;
   /**
    * Adds and removes the filters of large sessions in time slices. Both use one queue, so that removals cannot pile up.
@@ -106,7 +109,8 @@ export class BusRoutes {
 
   /** Starts the intake. Its group is `local-first`, so a program on a node with a broker always uses that broker. */
   start(): void {
-    // The bus logs every handler error, so a refusal is thrown only if the publisher waits for the handler.
+    // The bus logs every error of a handler. So a refused event throws only in `awaitedHandler`, the variant that the
+    // bus calls when the publisher waits for the result.
     const awaited: SinkOptions = { [awaitedHandler]: (event) => this.#onIntake(event)?.then(throwRefusal) };
     this.#intake = this.#deps.bus.subscribe(this.#intakePatterns, (event) => this.#onIntake(event), {
       ...withoutQueue,
@@ -178,6 +182,10 @@ export class BusRoutes {
     }
   }
 
+  /**
+   * At QoS 0, a message takes this path only if an earlier one of its client still waits for a batch, which it must not
+   * overtake.
+   */
   #needsSinks(sinks: DurablePublisher, { qos, publisher }: Message, busTopic: string): boolean {
     if (qos > 0) return this.#deps.confirm === 'handled' || sinks.isNeeded(busTopic);
     return sinks.pace?.holds(publisher) === true && sinks.isNeeded(busTopic);
@@ -305,6 +313,8 @@ export class BusRoutes {
     if (sent === undefined) {
       return this.#sendAlone(busTopic, message, options, isConfirmed ? defaultConfirmation : undefined);
     }
+    // `missing` resolves with the number of nodes that did not confirm. It is undefined if there is nothing to wait
+    // for.
     if (sent.missing === undefined) return sent.reached + this.#reached > 0 ? codes.success : codes.noSubscribers;
     let outcome = this.#outcomes.get(sent.missing);
     if (outcome === undefined) {
@@ -362,6 +372,7 @@ export class BusRoutes {
     }
   }
 
+  /** Delivers a bus event to the local clients. Returns a promise only if the event has to wait for its conversion. */
   #onEvent(event: BusEvent): Taken | undefined {
     const now = this.#deps.clock.now();
     const id = event.headers['mqtt-id'];
@@ -452,6 +463,7 @@ function* visitFilters<Item extends { readonly filter: string }>(
   done();
 }
 
+/** The receivers that `hasNoSubscribers` does not count. */
 const intake = { groups: [intakeGroup], subscriptions: [] };
 const topicsMax = 10_000;
 const idsMax = 20_000;

@@ -53,8 +53,8 @@ export function capabilitiesToProperties({ qosMax, retainAvailable }: Capabiliti
 }
 
 /**
- * Decides what happens to a will, given the client's permissions. The state will of a mosquitto bridge never causes a
- * refusal, because mosquitto sets it by default.
+ * Decides what happens to a will, given the client's permissions. A mosquitto bridge by default sets a will that
+ * reports its connection state. Such a will never causes a refusal.
  */
 export function judgeWill(
   topic: string,
@@ -67,10 +67,11 @@ export function judgeWill(
 }
 
 /**
- * Checks a will again when its connection ends. Returns true, and reports it, if the will must be dropped. Only a
- * client whose permissions are limited to certain devices is checked, because those devices may have lost a label
- * meanwhile. Any other change of permissions revokes the login, and an external authorizer's cached decision has
- * expired by then.
+ * Checks a will again when its connection ends. Returns true, and reports it, if the will must be dropped.
+ *
+ * Only a client whose permissions are limited to certain devices is checked, because those devices may have lost a
+ * label meanwhile. Any other change of permissions disconnects the client, which drops its will anyway. A client of an
+ * external authorizer could not be checked, because the cached decision has expired by then.
  */
 export function dropLostWill({ connect: { will }, principal, clientId, context }: EndedClient): boolean {
   if (will === undefined || principal.scope.devices === undefined) return false;

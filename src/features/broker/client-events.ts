@@ -33,6 +33,7 @@ export class ClientEvents {
 
   publish(
     event: 'online' | 'offline' | 'subscribed' | 'unsubscribed',
+    // The cluster-wide id includes the tenant. Events use the id without it.
     { clientId: clusterId, connection }: { readonly clientId: string; readonly connection: ConnectionRecord },
     details: Readonly<Record<string, unknown>>,
   ): void {
@@ -75,6 +76,7 @@ export class ClientEvents {
     const report = (error: unknown): void =>
       this.#log.warn('an event on /mqtt-client was not published', { event, error });
     try {
+      // Only `offline` is confirmed, so that the client's next `online` from another node can wait for it.
       if (event !== 'offline' || this.#bus.staysLocal?.(topic, {}) === true) this.#bus.publish(topic, createFields);
       else {
         const earlier = this.#arrived;

@@ -112,6 +112,7 @@ export class ClientHandshake implements PacketHandlers {
     return this.#buffering?.take(packet, false) ?? this.#client?.onPacket(packet) ?? this.#onEarlyPacket(packet);
   }
 
+  /** Receives the start of a packet that exceeds the size limit. */
   onLarge(start: Uint8Array): 'more' | 'stop' {
     if (this.#buffering === undefined) return this.#client?.onLarge(start) ?? 'stop';
     return this.#buffering.take(start, true) === 'stop' ? 'stop' : 'more';
@@ -251,6 +252,7 @@ export class ClientHandshake implements PacketHandlers {
     void prepared.then((isPrepared) => this.#decide(connect, isPrepared ? admission : unavailable, authProperties));
   }
 
+  /** Refuses the client, or admits it if its tenant, will and client id are allowed. */
   #decide(connect: ConnectPacket, admission: Verdict, authProperties: Properties): void {
     // The connection may have closed during authentication. It must then not take over the session of a connected
     // client.
@@ -287,6 +289,7 @@ export class ClientHandshake implements PacketHandlers {
     const clientId = toClusterName(admitted.principal.scope.tenant?.name, this.#clientId);
     const key = toClosedKey({ user: connect.user, clientId });
     const earlier = this.#closed.get(key);
+    // This may end the previous connection synchronously, so the map is checked again below.
     if (earlier !== undefined) earlier.#buffering?.endWait();
     if (earlier === undefined || !this.#closed.has(key)) return this.#admit(connect, admitted, authProperties);
     const admitLater = (): void => {
@@ -308,6 +311,7 @@ export class ClientHandshake implements PacketHandlers {
     return { ...connect, will: undefined };
   }
 
+  /** Negotiates the limits of the connection (its terms), charges the quotas, opens the session and sends CONNACK. */
   #admit(given: ConnectPacket, { principal, untilMs, asked }: Admitted, authProperties: Properties): void {
     const connect = this.#dropForbiddenWill(given, principal);
     const context = this.#context;
@@ -358,6 +362,7 @@ export class ClientHandshake implements PacketHandlers {
       asked,
       isClosing: () => connection.wasClosedByPeer === true && !connection.hasBacklog,
     };
+    // `opened` is the session, or the reason code of a refusal.
     this.#abandon = context.openSession(client, request, (opened) => {
       this.#endLogin(typeof opened !== 'number');
       if (connection.closed) return false;
@@ -373,6 +378,7 @@ export class ClientHandshake implements PacketHandlers {
       context.counters.connected += 1;
       const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
       if (connack !== undefined) connection.send(connack);
+      // Before MQTT 5, a client cannot know the size limit, so an oversized packet does not close its connection.
       connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
       this.#buffering = buffering;
       this.#checkPermissions(client, principal, opened);
@@ -411,7 +417,7 @@ export class ClientHandshake implements PacketHandlers {
 
   /**
    * Removes subscriptions that are no longer allowed. A persistent session may have made them with earlier permissions,
-   * or at another listener.
+   * or at another listener. Then attaches the client to the packet buffer, if there is one.
    */
   #checkPermissions(client: BrokerClient, principal: Principal, entry: SessionEntry): void {
     const { reports } = this.#context;
@@ -490,8 +496,9 @@ function toOwnClientId({ clientId, user = '' }: ConnectPacket): string {
 }
 
 /**
- * Whether the client id or the user names a tenant that the login does not belong to. Otherwise, a hook that queries
- * the directory would admit a tenant's device among the operator's clients.
+ * Whether the client id or the user names a tenant that the login does not belong to. Without this check, an
+ * application hook that looks names up in the device directory would admit a tenant's device as a client without a
+ * tenant.
  */
 function claimsTenant(
   { clientId, user: given }: ConnectPacket,

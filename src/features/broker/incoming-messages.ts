@@ -135,6 +135,7 @@ export class IncomingMessages {
     if (error === 'violation') return client.violate(codes.topicInvalid, 'the topic of a message has a wildcard');
     const unsupported = findCapabilityError(packet, context.limits);
     if (unsupported !== undefined) return client.violate(unsupported.code, unsupported.why);
+    // A resent QoS 2 message is acknowledged again, but not published again.
     if (qos === 2 && session.hasIncoming(packetId)) return this.#respond(qos, packetId, 0);
     if (qos > 0 && terms.level === 5 && this.#openQos2Count >= context.limits.inFlightMax) {
       return client.violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
@@ -182,6 +183,8 @@ export class IncomingMessages {
     const { entry, device } = this.#deps;
     const { qos, packetId } = packet;
     const message = this.#toMessage(packet, topic);
+    // The gateway's result `topic-invalid` means that this is not a device message. `taken` means that it has accepted
+    // it.
     const decoded = device?.onMessage(message, entry.findMessageId(qos, packetId)) ?? 'topic-invalid';
     const isPlain = decoded === 'topic-invalid' && !this.#mustSerialize;
     const outcome = isPlain ? entry.publish(message, packetId) : this.#publishDecoded(message, packetId, decoded);
@@ -245,6 +248,7 @@ export class IncomingMessages {
       // Wrap the promise in an object, so that the next message does not wait until this one is stored.
       return { outcome, published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
     };
+    // The message of a tenant also waits for that tenant's time slice of the CPU.
     const turn = Promise.all([decoded, this.#lastTurn]).then(([outcome]) =>
       tenantTurnsOf(context.clock).admit(device?.tenant, () => publish(outcome)),
     );
@@ -312,8 +316,8 @@ export class IncomingMessages {
     const { holding, entry, terms } = this.#deps;
     const { usage, payer } = holding;
     if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
-    // The heap guard refuses a message that may be queued as soon as the queues of the publisher's own login are large.
-    // It refuses one because of the queues of other logins only when the node is out of capacity.
+    // A message that may be queued is refused as soon as the queues of the publisher's own login are large. The queues
+    // of other logins block it (`isHeld`) only when their node is out of capacity.
     const isHeavy = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
     if (isHeavy) usage.refuseByHeap(payer);
     if (isHeavy || (qos > 0 && entry.isHeld(topic, payer.owner))) return terms.level === 5 ? codes.quota : codes.busy;
@@ -503,8 +507,9 @@ const acknowledgeMsMax = 60_000;
 /** Period of the shared timer tick for acknowledgement timeouts. */
 const timeoutTickMs = 1000;
 /**
- * When more messages than this are waiting in the broker, each client is limited to `busyInFlightMax`. A waiting report
- * takes a few KiB, and a longer queue adds no throughput: its reports only time out, which closes their connections.
+ * When more messages than this are waiting in the broker, each client is limited to `busyInFlightMax`. A waiting
+ * message takes a few KiB, and a longer queue adds no throughput: its messages only time out, which closes their
+ * connections.
  */
 const waitingMax = 16_384;
 /**

@@ -56,7 +56,7 @@ export class Interest {
   add(filter: string): void {
     // Remove one deferred filter for each new one, so that the deferred list cannot grow faster than it drains.
     this.#deleteUnneeded(1);
-    /** Index in `depths` of the filter's widest new pattern. All narrower ones are new too. */
+    /** Index in `depths` of the filter's widest new pattern, or -1 if none is new. All narrower ones are new too. */
     let newAt = -1;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
@@ -68,6 +68,7 @@ export class Interest {
     const isNew = newAt >= this.#depthAt;
     while ((this.#counts[this.#depthAt]?.size ?? 0) > patternsMax) this.#depthAt += 1;
     if (isNew) this.#change(newAt === widestAt);
+    // If the other nodes have something new to learn, the next `whenKnown` must wait for a new confirmation.
     if (this.#exactPatterns?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#nextConfirmation ?? 'unasked';
   }
 

@@ -58,6 +58,7 @@ export function createBrokerKind(node: HostNode, resources: ListenerResources): 
   return createListenerKind(node, async (document, variables) => {
     const given = readFields(mqttBrokerResource, document, variables);
     const { protocol, ...options } = await withCode(given, node, document, resources.codeKey);
+    // Naming a `protocol` enables devices, unless the field `devices` says otherwise.
     const devices = options['devices'] ?? protocol !== undefined;
     if (devices === true || typeof devices === 'object') {
       options['devices'] = withoutUndefined({
@@ -125,6 +126,7 @@ async function openBroker(node: HostNode, given: Options, { fields, texts, files
     if (Array.isArray(options['logins'])) {
       const logins: Options[] = [...options['logins']];
       for (const [index, login] of logins.entries()) {
+        // `readAnySpelling` accepts a field name in camelCase or snake_case.
         const [content, typed] = itemOf('logins', index).map((one) => readAnySpelling(one, 'secret'));
         // Tokens are signed with the whole file, including its trailing line break.
         logins[index] = files.has(String(typed)) ? { ...login, secret: content } : await withPath(login, 'file');

@@ -14,10 +14,14 @@ export interface ResolvedListener {
   readonly scheme: string;
   readonly address: Address;
   readonly path: string | undefined;
+  /** The address to which other brokers redirect clients. */
   readonly advertise: string | undefined;
   readonly tls: MqttTls | undefined;
+  /** Addresses of the load balancers whose PROXY protocol header is trusted. */
   readonly proxies: readonly IpRange[] | undefined;
+  /** The origins from which browsers may open a WebSocket. */
   readonly origins: readonly string[] | undefined;
+  /** A prefix that is added to all topics of the listener's clients. */
   readonly mountPoint?: string | undefined;
 }
 

@@ -53,7 +53,10 @@ export function aclFileToPermissions(file: () => AclFile, names: ClientNames): R
   });
 }
 
-/** Returns a test for sessions whose will was allowed before a change of the file, and is not any more. */
+/**
+ * Returns a test for sessions whose will (the MQTT last-will message) was allowed before a change of the file, and is
+ * not any more.
+ */
 export function findLostWills(before: AclFile, after: AclFile): SessionTest {
   return (session) => {
     const will = session.willTopic();
@@ -93,6 +96,7 @@ export function rulesToString({ users, patterns, emqx }: AclFile, names: ClientN
 
 function rulesOf({ users, patterns, emqx }: AclFile, names: ClientNames): readonly TopicRule[] {
   if (emqx !== undefined) return emqxRulesOf(emqx, names);
+  // Only `%c` is captured, which is how `fillRule` tells the client id from the user.
   return [...(users.get(names.user) ?? []), ...patterns.flatMap((rule) => fillRule(rule, /%(?:(c)|u)/g, names))];
 }
 

@@ -144,6 +144,7 @@ export class AuthorizerPermissions {
     }
     this.#filters = filters;
     this.#filterBytes = 0;
+    // Each entry holds its filter twice: in the key and in the value.
     for (const key of filters.keys()) this.#filterBytes += 2 * findEntryCost(key);
     this.#recount();
     return true;
@@ -169,7 +170,7 @@ export class AuthorizerPermissions {
 /** Maximum number of concurrent authorizer requests per client. */
 const concurrentRequestsMax = 8;
 
-/** The key of a subscription's decision. `#` stands for no group. */
+/** The key of a subscription's decision. `group` is that of a shared subscription, and `#` stands for none. */
 function keyOf({ filter, group = '#' }: Pick<SubscribeAttempt, 'filter' | 'group'>): string {
   return `${group}/${filter}`;
 }

@@ -19,6 +19,7 @@ export interface BufferingConnectionDeps {
   /** Fetches the authorizer's decisions. Undefined if the client has no authorizer. */
   readonly asked: AuthorizerPermissions | undefined;
   readonly throttle: MessageThrottle | undefined;
+  /** The MQTT protocol version of the connection. */
   readonly level: MqttLevel;
   readonly topicAliasMax: number;
   /** Maximum number of filters that the broker processes in one SUBSCRIBE. */
@@ -29,6 +30,7 @@ export interface BufferingConnectionDeps {
   readonly count: (bytes: number) => void;
   /** Called for each buffered message that is dropped when the connection ends. */
   readonly onDropped: () => void;
+  /** Adds the listener's or tenant's prefix to the topics of a packet. */
   readonly mount?: TopicMount | undefined;
 }
 
@@ -87,7 +89,7 @@ export class BufferingConnection implements PacketConnection {
   constructor(deps: BufferingConnectionDeps) {
     this.#deps = deps;
     ({ remote: this.remote, scheme: this.scheme, certificate: this.certificate } = deps.connection);
-    // Always accept an alias here. The client tracks the same aliases, and enforces the memory limit.
+    // Always accept a topic alias here. `BrokerClient` tracks the same aliases, and enforces the memory limit.
     const keep = (bytes: number): boolean => {
       deps.count(bytes);
       return true;
@@ -111,7 +113,10 @@ export class BufferingConnection implements PacketConnection {
     this.#client = client;
   }
 
-  /** Accepts a packet, or the start of an oversized one. */
+  /**
+   * Accepts a packet, or the start of an oversized one. The result tells the socket to keep reading (`more`), to pause
+   * until `proceed` (`wait`), or to stop for good.
+   */
   take(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
     if (this.#state === 'over') return 'stop';
     const { asked, throttle } = this.#deps;
@@ -137,14 +142,16 @@ export class BufferingConnection implements PacketConnection {
   /** Called when the connection has closed. Calls `onDone` once the buffered packets are passed on or dropped. */
   finish(onDone: () => void): void {
     this.#onDone = onDone;
-    // The listener no longer counts this connection, so only the heap guard limits the buffers of closed connections.
+    // A closed connection no longer counts towards the listener's connection limit, so nothing would bound such
+    // buffers. Charge their bytes to the heap guard, which limits the memory of each login.
     if (this.#held.length > 0 && this.#deps.throttle !== undefined) this.#deps.count(this.#heldBytes);
     this.#settle();
   }
 
   /**
-   * Passes on packets that wait only for their tenant's time slice, because the connection is about to end. On a
-   * takeover their number is limited. A stopping broker needs no limit, because it has no other tenants left to serve.
+   * Passes on packets that wait only for their tenant's time slice, because the connection is about to end. When a new
+   * connection takes over the client id, their number is limited. A stopping broker needs no limit, because it has no
+   * other tenants left to serve.
    */
   skipTurns(cause: 'takeover' | 'stop'): void {
     this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
@@ -169,6 +176,10 @@ export class BufferingConnection implements PacketConnection {
     if (this.#state === 'waiting') this.#resume();
   }
 
+  /**
+   * Suspends or resumes the keep-alive timeout, so that a client is not disconnected for a delay that the broker
+   * causes.
+   */
   excuseSilence(isExcused: boolean): void {
     this.#deps.connection.excuseSilence(isExcused);
   }
@@ -221,6 +232,7 @@ export class BufferingConnection implements PacketConnection {
   /** Drops all buffered packets except a final DISCONNECT, which decides whether the will is published. */
   #dropBuffered(): void {
     const last = this.#held.at(-1);
+    // 0xe0 is the first byte of a DISCONNECT.
     if (last?.bytes[0] === 0xe0) this.#deliver(last.bytes, last.isLarge);
     this.#stop();
   }
@@ -271,7 +283,11 @@ export class BufferingConnection implements PacketConnection {
     else client.onFailure();
   }
 
-  /** Fetches the authorizer's decisions for a packet. An invalid packet needs none: the client rejects it. */
+  /**
+   * Fetches the authorizer's decisions for a packet, and resolves with whether it has responded. Returns `undefined` if
+   * there is nothing to wait for. An invalid packet, for which parsing returns an error string, needs no decision,
+   * because `BrokerClient` rejects it.
+   */
   #prepare(bytes: Uint8Array, client: BufferedClient): Promise<boolean> | undefined {
     const { asked, level, filtersMax, mount } = this.#deps;
     if (asked === undefined) return undefined;

@@ -11,8 +11,9 @@ const accountsMax = 10_000;
 const retentionMs = 600_000;
 
 /**
- * Tracks the accounts that have recently lost a permission. A newly started broker has not seen those changes, but may
- * take over their sessions before another broker has checked them.
+ * Tracks the accounts that have recently lost a permission. Their persistent MQTT sessions must be checked against the
+ * new permissions. A newly started broker has not seen those changes, but may take over the sessions before another
+ * broker has checked them, so it gets this list from the other brokers.
  */
 export class ChangedAccounts {
   readonly #access: Access;
@@ -38,11 +39,12 @@ export class ChangedAccounts {
   }
 
   /**
-   * Returns the account's permissions, or `undefined` if this node has a different version. That version may be
-   * outdated, and must not end a session.
+   * Returns the account's permissions, or `undefined` if their hash on this node differs from the reported one. This
+   * node's version may then be outdated, and must not end a session.
    */
   findPermissions([user, permissionsHash]: ChangedAccount): SessionRights | undefined {
     const isKnown = this.#access.accounts.has(user) && this.#hashOf(user) === permissionsHash;
+    // `translates-tenants` states that the caller maps a tenant's names itself, so accounts of tenants are accepted.
     return isKnown ? this.#access.principalOf(user, 'translates-tenants') : undefined;
   }
 

@@ -52,11 +52,16 @@ export interface ClientGateDeps {
   readonly defaultPermissions?: ((names: ClientNames) => BrokerRights) | undefined;
   /** Consulted before `defaultPermissions`. */
   readonly authorizer?: Authorizer | undefined;
-  /** If true, clients of this listener count as having no user, because other listeners verify user names. */
+  /**
+   * If true, clients of this listener count as having no user, so that they cannot claim a name that another listener
+   * verifies.
+   */
   readonly ignoresNames?: boolean;
+  /** Client id patterns that are reserved for each user. */
   readonly clientIds?: NamesByUser | undefined;
+  /** Patterns for the groups of shared subscriptions that are reserved for each user. */
   readonly sharedGroups?: NamesByUser | undefined;
-  /** Whether a tenant exists. An `@` alone does not show that, because other user names can contain one too. */
+  /** Whether a tenant exists. A tenant's user names contain an `@`, but other user names can contain one too. */
   readonly isTenant?: (name: string) => boolean;
   /** The gate of another listener, with which this one shares the deny list and the reconnect counts. */
   readonly sibling?: ClientGate | undefined;
@@ -107,6 +112,7 @@ export class ClientGate {
 
   /** Whether a user may join the group of a shared subscription, and so take messages from its other members. */
   mayJoin(user: string | undefined, group: string | undefined): boolean {
+    // The empty group stands for a subscription with the prefix `$queue/`.
     return group === undefined || this.#groups.allows(user, group === '' ? '$queue' : group);
   }
 
@@ -142,7 +148,8 @@ export class ClientGate {
     const since = this.revocations.count;
     return async (data) => {
       if (this.#isDenied(attempt)) return banned;
-      // The secret is in the exchange, so the password cannot identify a repeated attempt.
+      // The limit recognises a repeated attempt by its password. Here the secret is in the exchange, so omit the
+      // password.
       const step = await this.#guard({ ...attempt, password: undefined }, () =>
         callExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
       );
@@ -151,6 +158,10 @@ export class ClientGate {
     };
   }
 
+  /**
+   * Checks the deny list before the login. The ids of a tenant's clients can only be matched once the tenant is
+   * verified.
+   */
   #isDenied(attempt: ConnectAttempt): boolean {
     const { denyList } = this;
     return findClaimedTenant(attempt.user) === undefined
@@ -177,6 +188,10 @@ export class ClientGate {
     return unknown;
   }
 
+  /**
+   * Like `#complete`, but ignores revocations that the application itself made during the login. Otherwise a hook that
+   * renews the secret at each login would admit nobody.
+   */
   #completeHook(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, since: number): Verdict {
     if (admission.kind === 'refused') return admission;
     return this.#complete(admission, attempt, this.revocations.afterHook(admission.user ?? attempt.user ?? '', since));
@@ -193,6 +208,7 @@ export class ClientGate {
     // Check the deny list again: the login may have returned another user, and the list may have changed meanwhile.
     const tenant = 'principal' in admission ? admission.principal.scope.tenant?.name : undefined;
     if (this.denyList.denies({ clientId: toClusterName(tenant, clientId), user, remote })) return banned;
+    // The login has already expired. `majorityMs` is the wall time on which most nodes agree.
     if (untilMs !== undefined && untilMs <= majorityMs(this.#deps.clock)) return unknown;
     const names = { clientId, user, remote };
     const permissions = 'principal' in admission ? undefined : this.#findAuthorizerPermissions(admission, names);
@@ -271,6 +287,7 @@ class ReconnectDelays {
       this.#since = now;
       this.#counts.clear();
     }
+    // The port is cut off the address. The shift keeps the key a small integer, which needs no heap allocation.
     const key = hashText(clientId, hashText(remote.slice(0, remote.lastIndexOf(':')))) >>> 2;
     const count = (this.#counts.get(key) ?? 0) + 1;
     this.#counts.set(key, count);

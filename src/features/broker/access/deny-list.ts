@@ -33,8 +33,8 @@ export interface DeniedClient extends ClientNames {
 }
 
 /**
- * The revocation that disconnects a client that is put on the list. It preserves the session, which is ended separately
- * if `DenyList.bans` is true for the client.
+ * The reason with which a connected client is disconnected when it is put on the list. Its session is preserved, and is
+ * ended separately if `DenyList.bans` is true for the client.
  */
 export const denied: Revocation = { why: 'it is on the deny list', keepsSessions: true };
 
@@ -163,12 +163,13 @@ export class DenyList {
   }
 
   #isActive(record: DenyRecord | undefined): boolean {
+    // `majorityMs` is the wall time on which most nodes agree.
     return record !== undefined && (record.untilMs === undefined || record.untilMs > majorityMs(this.#clock));
   }
 
   /**
-   * Whether a rule may still become active. One that has expired only by a suspect clock applies again when that clock
-   * is corrected.
+   * Whether a rule is active, or may become active again. If the clock may be ahead, a rule that seems expired applies
+   * again once the clock is corrected. `cautiousMs` is the wall time minus that uncertainty.
    */
   #mayApply(record: DenyRecord | undefined): boolean {
     return record !== undefined && (record.untilMs === undefined || record.untilMs > cautiousMs(this.#clock));
@@ -224,16 +225,21 @@ function isText(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && value.length <= 1024;
 }
 
+/** Whether a value is in the range of a `Date`. */
 function isTime(value: unknown): value is number {
   return typeof value === 'number' && value >= 0 && value <= 8.64e15;
 }
 
+/** Ties are broken by content, so that all nodes choose the same record. */
 function isLater(record: DenyRecord, other: DenyRecord): boolean {
   return record.changedMs === other.changedMs
     ? JSON.stringify(record) > JSON.stringify(other)
     : record.changedMs > other.changedMs;
 }
 
+/**
+ * Creates the matcher for a pattern or an IP range. Returns `undefined` for an exact target, which is found by its key.
+ */
 function findTest({ by, value }: DenyTarget): ((client: DeniedClient, ip: bigint | undefined) => boolean) | undefined {
   const parts = value.split('*');
   // A pattern matches the clients of a tenant only if it names that tenant.

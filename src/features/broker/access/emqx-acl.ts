@@ -31,7 +31,10 @@ export function readEmqxAcl(text: string): readonly EmqxRule[] {
   return readTerms(text).map(readRule);
 }
 
-/** Returns the rules that apply to a client, in file order. */
+/**
+ * Returns the rules that apply to a client, in file order. Placeholders are filled in only in ordinary filters
+ * (`whole`), not in literal ones (`exact`, written with `eq`) or in rules for all topics (`any`).
+ */
 export function emqxRulesOf(file: readonly EmqxRule[], client: ClientNames): readonly TopicRule[] {
   return file
     .flatMap(({ isFor, rules }) => (isFor(client) ? rules : []))
@@ -74,7 +77,8 @@ function readTopic(term: Term, allows: boolean, action: TopicRule['action']): To
   const filter = tag === 'eq' ? written : written.replace(/^eq /, '');
   const isExact = tag === 'eq' || filter !== written;
   const levels = findLevels(filter);
-  // Reject a group, which would be dropped, so that the rule would match more subscriptions than it names.
+  // `findLevels` strips the `$share/GROUP/` of a shared subscription. Reject such a filter, because the rule would
+  // match more subscriptions than it names.
   if (levels?.join('/') !== filter) throw termError(term, 'a topic filter without a group');
   if (!isExact && filter.replaceAll(placeholders, '').includes('${')) {
     throw termError(term, `no other placeholder than \${username} and \${clientid}`);

@@ -67,6 +67,7 @@ class Tokens {
   readonly #matches: Iterator<RegExpExecArray, undefined>;
 
   constructor(text: string) {
+    // The tokens are: a line break, a `%` comment, a string, a quoted atom, `<<`, `>>`, a word, or any other character.
     this.#matches = text.matchAll(/\r\n?|\n|%[^\r\n]*|"(?:[^"\\\r\n]|\\.)*"|'(?:[^'\\\r\n]|\\.)*'|<<|>>|[\w@]+|\S/gu);
     this.#advance();
   }
@@ -82,6 +83,7 @@ class Tokens {
   }
 
   takeQuoted(): string {
+    // An unclosed quote is tokenized as that single character.
     if (this.next.length < 2) throw lineError(this.line, `the closing ${this.next} in this line`);
     const text = unescape(this.next.slice(1, -1), this.line);
     this.#advance();

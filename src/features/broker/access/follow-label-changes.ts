@@ -6,11 +6,15 @@ import { countSteps, SliceQueue } from '../../../base/time/slices.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { ConnectedClient, GroupMember } from '../broker-context.js';
 
+/**
+ * A connected client. `member` has its principal and subscriptions, and is set only if it has a shared subscription.
+ */
 type CheckedClient = Pick<ConnectedClient, 'member' | 'close'>;
 
 /** The parts of a broker that a change of device labels affects. */
 interface LabelReaders {
   readonly clients: ReadonlySet<CheckedClient>;
+  /** Clears the cache of which clients may read each topic. */
   forgetReaders(): void;
 }
 
@@ -18,6 +22,7 @@ interface LabelReaders {
 const groupsCheckMs = 100;
 /** Steps per time slice. Checking one client or one filter is one step. */
 const stepsPerSlice = 200;
+/** Cost of disconnecting a client, in steps. */
 const stepsPerClose = 20;
 
 /**
@@ -48,6 +53,7 @@ class GroupsCheck {
   readonly #clock: Clock;
   readonly #broker: LabelReaders;
   readonly #slices: SliceQueue;
+  /** Counts steps (one by default), and returns true when the current time slice is used up. */
   readonly #isFull = countSteps(stepsPerSlice);
   /** Cancels the scheduled pass. It stays set until the pass has ended. */
   #cancel: CancelTimer | undefined;

@@ -6,6 +6,9 @@ import type { BrokerContext } from '../broker-context.js';
 
 export interface ThrottleDeps {
   readonly context: Pick<BrokerContext, 'clock' | 'reports' | 'traffic'>;
+  /**
+   * The connection's resource account. Its `payer` is the login or tenant whose quotas apply, and `usage` tracks them.
+   */
   readonly holding: Holding;
   readonly clientId: string;
   readonly tenant: string | undefined;
@@ -14,7 +17,7 @@ export interface ThrottleDeps {
 /** Minimum wait for a tenant's time slice that is reported as throttling. Shorter waits occur in every burst. */
 const reportedWaitMs = 200;
 const behindReason = 'its tenant sends more than its rules, streams and bridges take; its rules may lack steps';
-/** Number of short pauses that are combined into one. */
+/** Number of short pauses that are combined into one, because a timer for each would be too expensive. */
 const joinedPausesMax = 16;
 /** A pause of at least this length is never combined with later ones. */
 const joinedPauseMs = 100;
@@ -37,7 +40,7 @@ const closedWaitMsMax = 30_000;
  */
 export class MessageThrottle {
   readonly #deps: ThrottleDeps;
-  /** The current wait. `pass` is set only when waiting for the tenant's time slice. */
+  /** The current wait. `pass` lets the packet continue, and is set only when waiting for the tenant's time slice. */
   #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly pass?: () => void } | undefined;
   /**
    * Packets pass even though their tenant has used up its time slice, until that slice has this many deliveries. It is
@@ -54,6 +57,7 @@ export class MessageThrottle {
 
   /** Creates a throttle, or returns `undefined` if the login has neither `messagesPerSecondMax` nor a tenant. */
   static find(deps: ThrottleDeps): MessageThrottle | undefined {
+    // If the payer is a tenant, `part` is the individual login within it, which may have its own quota.
     const { quotas, part } = deps.holding.payer;
     const perSecond = quotas.messagesPerSecondMax ?? part?.quotas.messagesPerSecondMax;
     return perSecond === undefined && deps.tenant === undefined ? undefined : new MessageThrottle(deps);
@@ -73,6 +77,7 @@ export class MessageThrottle {
   /** Returns PINGRESP for a keep-alive ping. It must bypass the throttle, or the client would time out. */
   findPingResponse(packet: Uint8Array): Uint8Array | undefined {
     const { clock, traffic } = this.#deps.context;
+    // 0xc0 is the first byte of a PINGREQ.
     if (packet[0] !== 0xc0 || packet.length !== 2 || clock.now() - this.#pingAtMs < freePingMs) return undefined;
     this.#pingAtMs = clock.now();
     traffic.bytesIn += packet.length;
@@ -80,7 +85,7 @@ export class MessageThrottle {
     return pingresp;
   }
 
-  /** Charges a packet. Returns false if it must wait for `onDue`. */
+  /** Charges a packet to the limits. Returns false if it must wait, and then calls `onDue` when it may be processed. */
   admit(packet: Uint8Array, onDue: () => void): boolean {
     const { holding, tenant } = this.#deps;
     const type = (packet[0] ?? 0) >> 4;
@@ -89,7 +94,7 @@ export class MessageThrottle {
     const isCounted = type === 3 || (tenant !== undefined && type > 7 && type !== 14);
     const waitMs = isCounted ? holding.usage.spendMessage(holding.payer) : 0;
     if (waitMs === 0) return type !== 3 || this.#takeTurn(onDue);
-    // A timer for each message would cost more than the message, so short pauses are combined.
+    // A timer for each message would cost more than the message, so only every 16th short pause is actually made.
     this.#pausesOwed = waitMs < joinedPauseMs ? (this.#pausesOwed + 1) % joinedPausesMax : 0;
     if (this.#pausesOwed > 0) return type !== 3 || this.#takeTurn(onDue);
     this.#wait(waitMs, onDue);

@@ -52,6 +52,7 @@ export async function openGates(
     revoke: (user, why) => revocations.revoke(user, why),
   };
   const shared = { clock, logger, counters, revocations, connectsPerMinuteMax, clientIds, sharedGroups };
+  // Each gate, with its ACL file if that file alone decides the permissions.
   const gates = new Map<ClientGate, string | undefined>();
   const logins = new Map<ResolvedLogin, Login>();
   const authorizers = new Map<ListenerAccess['authorizer'], Authorizer>();
@@ -77,6 +78,7 @@ export async function openGates(
       guesses: guessesOf(node),
       mayBeToken,
       findsSecretsByUser: authMethods === undefined && access.logins.every(findsSecretByUser),
+      // All gates share the deny list and the reconnect counts of the first one.
       sibling: gates.keys().next().value,
       logins: access.logins.flatMap((login) => logins.get(login) ?? []),
       hooks: new Set(access.logins.filter((login) => isHook(node, login))),
@@ -128,5 +130,6 @@ function describeWithoutRules(login: ResolvedLogin): readonly string[] {
   const { kind } = login;
   if (kind === 'jwt' || kind === 'http') return [`${kind} (where it gives no acl)`];
   if (kind === 'sql') return login.aclQuery === undefined ? ['sql (it has no aclQuery)'] : [];
+  // The listed kinds restrict topics themselves.
   return ['accounts', 'devices', 'jetlinks', ...tokenKinds].includes(kind) ? [] : [kind];
 }

@@ -57,6 +57,7 @@ function matchesSome(patterns: readonly string[] | undefined, user: string | und
 export function matchesWildcardParts([first = '', ...rest]: readonly string[], name: string): boolean {
   const last = rest.pop();
   if (last === undefined) return name === first;
+  // The position up to which the name is matched, or -1 after a mismatch.
   let at = name.startsWith(first) ? first.length : -1;
   for (const part of rest) {
     const found = at < 0 ? -1 : name.indexOf(part, at);

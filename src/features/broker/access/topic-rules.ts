@@ -61,8 +61,9 @@ function applies({ allows, match, levels: own }: TopicRule, use: Use, levels: re
     if (allows && use === 'read') return levelsCover(own, levels);
     return own.length === levels.length && own.every((level, index) => level === levels[index]);
   }
-  // A filter is granted if some of its topics are allowed, and `mayRead` withholds the others. A shared subscription
-  // needs all of them.
+  // An ordinary subscription is granted if some of its topics are allowed, because `mayRead` withholds the others. So
+  // an allow rule needs only to overlap the filter, while a deny rule must cover it. For a shared subscription it is
+  // the reverse, because a member must be able to read every message that it takes from the group.
   const needsAll = use === 'share' ? allows : !allows || match === 'whole';
   return needsAll ? levelsCover(own, levels) : levelsOverlap(own, levels);
 }

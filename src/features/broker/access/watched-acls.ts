@@ -59,6 +59,8 @@ export class WatchedAcls {
         { why: 'its rights have changed', keepsSessions: true },
       );
     };
+    // `read` runs on every change. Ending a session deletes its messages, so the second callback does that only once
+    // the file has stopped changing.
     let settled = file;
     await files.watch([path], read, () => {
       const hasLost = findLostFilters(settled, file);

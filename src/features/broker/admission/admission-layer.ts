@@ -6,9 +6,9 @@ import { handshakeRotationMs, handshakesReadMax } from '../../../io/transport/th
 import type { LoginQueue, PendingLogin } from './login-queue.js';
 
 /**
- * Handshakes started per rotation, which is the short interval at which the TLS layer swaps the sockets that it reads.
- * It is below the number that the TLS layer reads at a time, because otherwise handshakes would pile up there and share
- * its time until all of them time out.
+ * Number of handshakes started per rotation. The TLS layer reads from at most `handshakesReadMax` sockets at a time,
+ * and swaps them at a short interval, the rotation. Starting more would make handshakes pile up there and share its
+ * time until all of them time out.
  */
 const passesPerRotation = handshakesReadMax - 2;
 const crowdedCheckMs = 20;
@@ -44,10 +44,12 @@ export function createAdmissionLayer(
     // Read while waiting, because a stream reports its end only if it is read. A connection is queued at its first
     // bytes, so a silent one is never scheduled.
     const { stream, remote } = arrival;
+    // Buffers the TLS ClientHello, which `begin` pushes back into the stream.
     const hello = new ByteWriter();
     const onData = (chunk: Uint8Array): void => {
       hello.bytes(chunk);
       if (hello.length > helloBytesMax) stream.pause();
+      // Only the first chunk queues the connection.
       if (hello.length > chunk.length) return;
       waiting.add(client, clock.now());
       schedule();

@@ -1,7 +1,7 @@
 import { OverloadQueue } from '../../../base/collections/overload-queue.js';
 import { remoteToSource } from '../../../base/ip-range.js';
 
-/** Number of waiting clients per address that go to `#light`. Further ones go to `#heavy`. */
+/** Number of waiting clients per address that go to `#light`. Further ones from that address go to `#heavy`. */
 const lightClientsPerSourceMax = 4;
 
 /**

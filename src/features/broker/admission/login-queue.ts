@@ -62,7 +62,8 @@ export class LoginQueue {
   /** Until this time, messages count as late, and only `limitMin` logins run. */
   #backlogUntilMs = -Infinity;
   /**
-   * Number of messages that have arrived since the last outcome. `#firstArrivalMs` is when the first of them did.
+   * Number of messages of connected clients that have arrived since one last finished. `#firstArrivalMs` is when the
+   * first of them arrived.
    */
   #arrivalCount = 0;
   #firstArrivalMs = 0;
@@ -134,6 +135,7 @@ export class LoginQueue {
       this.#lastTimelyStartMs = Math.max(this.#lastTimelyStartMs, beganMs);
     }
     if (isAdmitted) this.#lastDurationMs = now - beganMs;
+    // The limit adapts only while it is what holds logins back, so its measurement pauses otherwise.
     if (this.#waiting.size === 0 || now < this.#backlogUntilMs) this.#limit.pause();
     else if (isAdmitted) this.#limit.measure(beganMs, now);
     this.#schedule();
@@ -163,6 +165,7 @@ export class LoginQueue {
 
   /** Returns the warning for `status` and the console while logins are queuing up. */
   findWarnings(): readonly Concern[] {
+    // A wait above `standingMs` indicates a standing queue rather than a brief burst.
     if (this.waitMs <= standingMs) return [];
     const message = `${this.waitingCount} clients wait to log in, the oldest for ${Math.round(this.waitMs / 1000)} s.`;
     const remedy =
@@ -199,8 +202,9 @@ export class LoginQueue {
   #proceed(): void {
     if (this.#waiting.size === 0) return;
     const now = this.#clock.now();
-    // An overdue login that a later one has overtaken is stuck, for example because the node of its session has failed.
-    // It continues without a permit.
+    // Take the permits from overdue logins, which continue without one. If a later login has already succeeded, an
+    // overdue one is stuck, for example because the node of its session has failed. Otherwise all logins may just be
+    // slow, so only one per `probeMs` loses its permit.
     for (const [login, beganMs] of this.#running) {
       if (now < beganMs + this.#limit.overdueMs) break;
       if (beganMs >= this.#lastTimelyStartMs) {

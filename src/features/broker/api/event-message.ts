@@ -19,8 +19,8 @@ import { traceTopicHeader } from '../../../io/metrics/tracing.js';
 import { isSystemHeader, retainerHeader } from '../../../cluster/access/system-names.js';
 
 /**
- * The bus group through which exactly one broker receives each message of a program. Messages of clients exclude this
- * group, because their own broker already has them.
+ * The bus group through which exactly one broker receives each message of a program. Messages of MQTT clients are
+ * published with this group excluded, because their own broker already has them.
  */
 export const intakeGroup = 'mqtt-intake';
 const exceptGroups = [intakeGroup];
@@ -100,6 +100,7 @@ function isReserved(name: string): boolean {
 function fitsPlainHeaders(properties: readonly UserProperty[]): boolean {
   const names = new Set(properties.map(([name]) => name));
   if (names.size !== properties.length) return false;
+  // An object would reorder keys that are integers, and would not store `__proto__`.
   return properties.every(([name]) => !isReserved(name) && !/^\d+$/.test(name) && name !== '__proto__');
 }
 
@@ -125,6 +126,7 @@ export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs,
     properties: hasProperties(headers) ? headersToProperties(headers) : undefined,
     expiresAt: expiry >= 0 ? after(now, Math.min(expiry, expiryMaxMs)) : undefined,
     publisher: headers['mqtt-publisher'] ?? '',
+    // The account that is charged for storing a retained message.
     retainer: retain ? headers[retainerHeader] : undefined,
   });
 }
@@ -151,6 +153,7 @@ export function hasTooManyBytes(value: unknown, heapLimitBytes: number): boolean
   return !(value instanceof Uint8Array) && 64 * countBytes(value, 0) > shareOfHeap('bytesAsJson', heapLimitBytes);
 }
 
+/** Counts the elements of all typed arrays inside a value. */
 function countBytes(value: unknown, depth: number): number {
   if (typeof value !== 'object' || value === null || depth > dataDepthMax) return 0;
   if (ArrayBuffer.isView(value)) return Number(Reflect.get(value, 'length') ?? 0);

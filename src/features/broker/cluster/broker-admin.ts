@@ -65,6 +65,7 @@ export class BrokerAdmin {
   /** Disconnects a client, and with `endsSession` also deletes its session. Returns false if it has no session. */
   async kick(clientId: string, endsSession: boolean): Promise<boolean> {
     const code = responseToCode(await this.#cluster.request(clientId, { kind: 'kick', clientId, endsSession }));
+    // Reason codes from 0x80 on are errors.
     if (code >= 0x80) throw noResponseError();
     return code === codes.success;
   }
@@ -86,6 +87,7 @@ export class BrokerAdmin {
     for await (const page of this.#retained.read(checkFilter(filter), 'operator')) {
       const responses = await Promise.all(
         Array.from(page, ({ topic }) => {
+          // In MQTT, a retained message with an empty payload deletes the stored one.
           const message = cluster.toBytes({ topic, payload: emptyBytes, qos: 0, retain: true });
           return cluster.request(topic, { kind: 'retain', message, job: undefined });
         }),

@@ -48,11 +48,13 @@ export interface BrokerClusterDeps {
   readonly random: Random;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
+  /** How sessions are replicated. Strict sessions never have two owners, and need a second broker. */
   readonly keeping: SessionReplication;
   readonly counters: BrokerCounters;
   readonly reports: ClientReports;
   readonly placement: Placement;
   readonly links: BrokerLinks;
+  /** The node's health warnings. */
   readonly concerns: NodeHealth;
   readonly otherNodes: OtherNodes;
 }
@@ -62,6 +64,7 @@ export type ConnectionNotice = Extract<Notice, { readonly connection: string }>;
 
 /** Callbacks from `BrokerCluster` into the rest of the broker. */
 export interface ClusterHandlers {
+  /** Chooses the member of a shared subscription that gets a message. */
   readonly chooseMember: SlotHost['chooseMember'];
   /** Runs a job: work that a slot has stored so that it survives a failover, such as publishing a will. */
   runJob(job: JobRecord): Promise<void>;
@@ -115,7 +118,10 @@ export class BrokerCluster {
   readonly #slots: OwnedSlots;
   /** The slots with a check in flight. The value is true if another check must follow. */
   readonly #checks = new Map<number, boolean>();
-  /** The last route that was broadcast for each slot, so that callers share one broadcast. */
+  /**
+   * The last route that was broadcast for each slot, so that callers share one broadcast. `stamp` is the route's
+   * version, and `known` resolves when every broker has it.
+   */
   readonly #spread = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
   readonly #ticker: Ticker;
   #tickedAt: number;
@@ -138,6 +144,7 @@ export class BrokerCluster {
     const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node), wake);
     this.peers = peers;
     this.missing = new MissingNodes({ ...deps, peers });
+    // `tried` lists the clients that the message was offered to. The last one is its current recipient.
     const onDropped = ({ tried }: DirectNotice): void =>
       deps.reports.add('droppedFull', tried.at(-1) ?? '', 'too many messages wait for the node of its connection');
     this.notices = new NodeNotices({ clock, peers, source, onDropped, onNotice: (notice) => this.#onNotice(notice) });
@@ -280,6 +287,7 @@ export class BrokerCluster {
     this.notices.tick();
   }
 
+  /** Creates the services that this node provides to the state machines of its slots. */
   #createHost(): SlotHost {
     const { limits, counters, users, reports } = this.#deps;
     return {
@@ -360,6 +368,10 @@ export class BrokerCluster {
     this.#checkAll();
   }
 
+  /**
+   * Serves a request of a broker, which may be this one. In the reply, `confirmed` lists the slots that have stored the
+   * request's commands, and `answers` has the responses.
+   */
   #serve(request: PeerRequest, node: string): Promise<PeerReply> {
     this.#ticker.wake();
     if (request.kind === 'commands') return this.#slots.serve(request, node);
@@ -376,6 +388,7 @@ export class BrokerCluster {
     else if (request.kind === 'reports') {
       responses.push({ kind: 'reports', reports: this.#deps.reports.find(request.clientId) });
     } else if ('clientIds' in request) {
+      // A poll of `wills` or `receipts`: `busy` means that the client's will or QoS 2 messages are not published yet.
       const { kind, clientIds } = request;
       for (const id of clientIds) responses.push(done(this.#slots.isDone(kind, id) ? codes.success : codes.busy));
     } else {
@@ -407,6 +420,8 @@ export class BrokerCluster {
       if (response.kind !== 'checked') return;
       this.routes.set(response.route);
       for (const connection of response.unknown) this.#handlers.onUnknown(connection);
+      // The route can be trusted only if the owner knows this node as a broker (`isInformed`), and so will send
+      // updates.
       if (isOutdated) this.#check(slot);
       else if (response.isInformed) this.routes.markCertain(slot);
       if (this.isReady) this.#ready.resolve();

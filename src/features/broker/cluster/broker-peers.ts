@@ -131,6 +131,7 @@ export class BrokerPeers {
 class OpenRequest implements StreamSink, Live<OpenRequest> {
   readonly deadlineAt: MonotonicMs;
   stream: Stream | undefined;
+  /** The fields with which `LiveList`, an intrusive linked list, links this request. */
   liveNext: OpenRequest | undefined;
   livePrevious: OpenRequest | undefined;
   isLive = false;
@@ -170,6 +171,7 @@ class OpenRequest implements StreamSink, Live<OpenRequest> {
   onCancel(): void {}
 }
 
+/** Whether an older broker has rejected a kind of request that it does not know. */
 function isUnsupportedRequest(kind: PeerRequest['kind'], error: StreamFault): boolean {
   return (
     (kind === 'wills' || kind === 'retained' || kind === 'receipts') &&
@@ -178,7 +180,7 @@ function isUnsupportedRequest(kind: PeerRequest['kind'], error: StreamFault): bo
   );
 }
 
-/** A request is complete once its commands or notices reach this size. */
+/** Size at which a request takes no further commands or notices. */
 export const requestBytes = 1_048_576;
 
 /** Nominal size of a command or a notice, without its message. */

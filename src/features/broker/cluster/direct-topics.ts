@@ -57,8 +57,8 @@ export class DirectTopics {
     const busTopic = findBusTopic(topic);
     if (busTopic === undefined) return false;
     const { subscriptions, nodes } = bus.explain(busTopic);
-    // Ignore bus groups, because every broker has one that receives all messages of programs. On other nodes, that
-    // subscription can only be recognized by its pattern.
+    // Ignore bus groups, because all brokers are in a group that subscribes to every MQTT topic. For other nodes, the
+    // bus reports only the matching patterns (`because`), so that group is recognized by its patterns.
     return (
       subscriptions.some(({ group }) => group === undefined) ||
       nodes.some(({ because }) => because.some((pattern) => !mqttPatterns.includes(pattern)))

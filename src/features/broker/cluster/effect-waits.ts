@@ -24,7 +24,9 @@ export interface EffectWaitsDeps {
 interface Wait {
   readonly clientId: string;
   readonly deadlineAt: number;
+  /** Number of polls that have not found the effect done, for the backoff. */
   pauses: number;
+  /** Undefined once the wait has ended. */
   onEnd: ((isDone: boolean) => void) | undefined;
 }
 
@@ -35,6 +37,7 @@ interface Wait {
  */
 export class EffectWaits {
   readonly #deps: EffectWaitsDeps;
+  /** The waits to poll for after this turn of the event loop, in one request per owner. */
   readonly #due: Wait[] = [];
 
   constructor(deps: EffectWaitsDeps) {
@@ -77,6 +80,7 @@ export class EffectWaits {
     });
     for (const [at, wait] of waits.entries()) {
       const response = reply?.answers[at];
+      // An older broker does not know this request and sends an empty reply, which counts as done.
       if (reply === undefined || (response !== undefined && responseToCode(response) === codes.busy)) this.#pause(wait);
       else end(wait, true);
     }
@@ -87,7 +91,7 @@ export class EffectWaits {
     if (clock.now() >= wait.deadlineAt) end(wait, false);
     if (wait.onEnd === undefined) return;
     wait.pauses += 1;
-    // An unfinished effect is not a sign of overload, so this retry spends no budget.
+    // An unfinished effect is not a sign of overload, so no error is passed, and the retry spends no retry budget.
     const pauseMs = retryPauseMs(clock, { budget: 'effects', pause: backoff }, undefined, wait.pauses);
     clock.setTimer(after(clock.now(), pauseMs), () => this.#schedule(wait));
   }

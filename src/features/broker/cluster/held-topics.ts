@@ -9,8 +9,9 @@ import type { SlotHost } from '../machine/slot/slot-host.js';
 import type { BrokerPeers } from './broker-peers.js';
 
 /**
- * The backpressure that one broker announces. It applies to all messages if `isCrowded`, and otherwise to those that
- * match `filters` and come from one of `owners`. Undefined `owners` means every publisher.
+ * The backpressure that one broker announces. `isCrowded` means that its buffer for the sessions of absent nodes is
+ * full, and applies to all messages. Otherwise the hold applies to the messages that match `filters` and come from one
+ * of the quota `owners`. Undefined `owners` means every publisher.
  */
 type Hold = Omit<HeldRequest, 'kind'>;
 
@@ -126,10 +127,12 @@ export class HeldTopics {
     for (const node of [peers.self, ...peers.others.keys()]) void peers.request(node, { kind: 'held', ...hold });
   }
 
+  /** Collects the filters of the persistent sessions whose queues are too large or whose store is full. */
   #findHeavyQueues(): Omit<Hold, 'isCrowded'> {
     const [filters, recipients, owners] = [new Set<string>(), new Set<string>(), new Set<string>()];
     for (const slot of this.#deps.slots()) {
       const isFull = this.#isFull(slot);
+      // `holding` is the session's resource account, and `payer.owner` the user or tenant that is charged for it.
       for (const { clientId, record, session, holding } of slot.clients.all.values()) {
         if (!record.isStored || (!isFull && holding?.usage.hasHeavyQueues(holding.payer.owner) !== true)) continue;
         if (holding !== undefined) owners.add(holding.payer.owner);
@@ -141,6 +144,10 @@ export class HeldTopics {
     return { filters: [...shorten(filters), ...shorten(recipients)], owners: isForAll ? undefined : [...owners] };
   }
 
+  /**
+   * Whether publishers of other quota owners must wait too. That is the case only while the queues are full, and only
+   * briefly unless replication or the limits forbid dropping messages.
+   */
   #holdsOtherOwners(): boolean {
     const { users, limits, isStrict } = this.#deps;
     return this.#state === 'full' && users?.usage.holdsOtherOwners(isStrict() || isLossless(limits)) === true;

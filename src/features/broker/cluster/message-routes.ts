@@ -68,6 +68,7 @@ export class MessageRoutes {
 
   async runJob({ serial, job }: JobRecord): Promise<void> {
     const { events, counters } = this.#deps;
+    // The client's node has failed, so the slot publishes the `offline` event in its place.
     if (job.kind === 'offline') {
       counters.clientsLost += 1;
       events.publish('offline', job, { reason: 'its node was lost' });
@@ -89,6 +90,7 @@ export class MessageRoutes {
     const message = cluster.toMessage(job.message, 'a will or another message that waits to be published');
     if (message === undefined) return undefined;
     const { topic, publisher } = message;
+    // The job passes a message on to a member of a shared subscription.
     if (job.kind === 'share') {
       return { topic, publisher, outcome: shared.give(job.clientId, job.shared, message, serial) };
     }
@@ -97,6 +99,7 @@ export class MessageRoutes {
   }
 
   #report(text: string, { topic, publisher }: Pick<Message, 'topic' | 'publisher'>, code: number): void {
+    // Reason codes from 0x80 on are errors.
     if (code < 0x80) return;
     this.#deps.counters.messagesRefused += 1;
     this.#deps.log.warn(text, { topic, code: `0x${code.toString(16)}`, ...(publisher ? { clientId: publisher } : {}) });
@@ -164,10 +167,11 @@ export class MessageRoutes {
         ? codes.noSubscribers
         : cluster.outbox.request(slots, { kind: 'publish', message: bytes, job }).then(responseToCode);
     if (!message.retain) return queued;
+    // One slot may get both commands of this job, so the second needs its own serial, or it would count as a duplicate.
     const own = job && { source: `${job.source} retain`, number: job.number };
     const retained = cluster.request(message.topic, { kind: 'retain', message: bytes, job: own });
     cluster.retainedWrites.add(cluster.slotOf(message.topic), retained);
-    // Retaining a message does not mean that it has a subscriber.
+    // Storing a retained message does not mean that it has a subscriber, so `success` (0) is raised to `noSubscribers`.
     return joinOutcomes(
       queued,
       retained.then((response) => Math.max(responseToCode(response), codes.noSubscribers)),

@@ -13,7 +13,9 @@ export interface MissingNodesDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
+  /** How sessions are replicated. */
   readonly keeping: SessionReplication;
+  /** The node's health warnings, which `scalebus status` shows. */
   readonly concerns: NodeHealth;
   readonly peers: BrokerPeers;
   readonly otherNodes: OtherNodes;
@@ -40,6 +42,7 @@ export class MissingNodes {
   /** When each recently departed broker left. */
   readonly #leftAt = new Map<string, number>();
   #raised: { readonly message: string; readonly clear: () => void } | undefined;
+  /** True while the current overflow of a gap has been reported as lost messages. */
   #hasLost = false;
   /** The nodes that an operator has declared lost. */
   #lost: ReadonlySet<string> = new Set();
@@ -70,7 +73,7 @@ export class MissingNodes {
    */
   mayMissReplicas(awayCount: number): boolean {
     const { keeping, peers } = this.#deps;
-    // A third replica may lag behind.
+    // Two absent nodes are enough even with three replicas, because the third may lag behind.
     return awayCount >= Math.min(keeping.copies, 2, peers.others.size + 1);
   }
 
@@ -106,12 +109,15 @@ export class MissingNodes {
     if (role.isStrict) return undefined;
     const { clock, limits } = this.#deps;
     const runMs = clock.now() - this.#startedAt;
+    // Nodes that had records before this node restarted, and have not returned. They are given up after `gapMsMax`.
     const notBack = runMs < gapMsMax ? role.missingNodes : [];
     this.onBrokers();
-    // Placement may know of a lost node before the list of brokers does.
+    // The slot may lack records of a departed node. Placement, which assigns the slots, may know of that departure
+    // before the list of brokers does, so the present brokers are candidates too.
     const recent = role.isPartial(slot) ? [...this.#leftAt.keys(), ...this.#joinedAt.keys()] : [];
     const nodes = [...new Set([...notBack, ...recent])];
     this.#beganEmpty ??= nodes.length === 0 && this.#joinedAt.size === 0 && isEmpty(role);
+    // A node that starts without records cannot know whether the seed nodes that it has not met have some.
     if (this.#beganEmpty && runMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unknownSeeds);
     if (nodes.length === 0) return undefined;
     const waitMs = notBack.length === 0 && !nodes.includes(unknownSeeds) ? 0 : limits.restoreWaitMs - runMs;
@@ -122,6 +128,7 @@ export class MissingNodes {
   report(slots: readonly SlotGaps[]): void {
     this.isCrowded = slots.some(({ isCrowded }) => isCrowded);
     const awaited = new Set(slots.flatMap((slot) => slot.nodes));
+    // A node that has returned still counts as absent for `mergedMs`, the time to merge its records.
     const away = [...awaited].filter((node) => this.findPresentMs(node) < mergedMs).toSorted();
     this.#reportLost(away, slots);
     const nodes = away.filter((node) => !this.isLost(node));

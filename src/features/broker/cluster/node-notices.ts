@@ -29,6 +29,7 @@ interface NodeQueue {
 export class NodeNotices {
   readonly #deps: NodeNoticesDeps;
   readonly #queues = new Map<string, NodeQueue>();
+  /** The source and number of the last request from each node, for deduplication. */
   readonly #received = new Map<string, Serial>();
   #number = 0;
 

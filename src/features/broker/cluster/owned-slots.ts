@@ -41,6 +41,7 @@ export interface OwnedSlotsDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
+  /** How the slots are replicated. */
   readonly keeping: SessionReplication;
   readonly counters: BrokerCounters;
   readonly placement: Placement;
@@ -83,7 +84,7 @@ interface OwnedSlot {
   knownRoute: SlotRoute | undefined;
   /** Resolves when every broker knows the members of shared subscriptions that a merge has restored. */
   membersKnown: Promise<void> | undefined;
-  /** The `version` of the revocations that the slot was last checked against. */
+  /** The `version` of the revocations (logins that are no longer valid) that the slot was last checked against. */
   checked: number;
   /** Wall time of the slot's next deadline, or 0 if the next tick must compute it. */
   dueMs: number;
@@ -112,6 +113,7 @@ interface OwnedSlot {
  * - The record of a job is deleted only after the job is done, so the next owner repeats unfinished jobs.
  */
 export class OwnedSlots {
+  /** This node's membership in placement, through which it reads and writes the records of its slots. */
   readonly role: PlacedRole;
   /** Wall time before which no tick has work, as computed by the last tick. */
   dueMs = 0;
@@ -195,6 +197,7 @@ export class OwnedSlots {
     if (!this.#deps.revoked.isEmpty) this.#checkRevoked(request);
     const answers = applyCommands(request, node, slots, this.#deps.host);
     const confirm = this.#commitSoon(served, request);
+    // A gap whose buffer is full makes publishers wait. Signal that now, without waiting for the next tick.
     if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isCrowded = true;
     for (let at = 0; at < answers.length; at += 1) {
       const { command, slot } = must(request.commands[at], 'a command for each answer');
@@ -292,6 +295,7 @@ export class OwnedSlots {
     const visitsAll = now >= this.#visitAllAt || this.#missingSince.size > 0;
     if (visitsAll) this.#visitAllAt = now + visitAllMs;
     for (const owned of this.#owned.values()) {
+      // True for the `sweeps` slots that end at `#sweepIndex`.
       const isSwept = (this.#sweepIndex - owned.index + slots) % slots < sweeps;
       if (visitsAll || isSwept || mayHaveWork(owned, wallMs, revoked.version)) {
         if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
@@ -299,12 +303,13 @@ export class OwnedSlots {
       }
       dueMs = Math.min(dueMs, owned.dueMs);
     }
+    // 0 keeps the ticks running while anything is loading or waits for an absent node.
     this.dueMs = this.#arrived.size + this.#loading.size + gaps.length + missingSince.size > 0 ? 0 : dueMs;
     this.#missingSince = missingSince;
     this.#deps.missing.report(gaps);
   }
 
-  /** Returns the new `dueMs` of the slot. */
+  /** Runs the timeouts of a slot and commits the result. Returns the new `dueMs` of the slot. */
   #visit(owned: OwnedSlot, wallMs: number, isGone: (node: string) => boolean, isSwept: boolean): number {
     const { revoked } = this.#deps;
     const { slot } = owned;
@@ -345,6 +350,7 @@ export class OwnedSlots {
     if (!this.#arrived.delete(index)) return this.#owned.get(index) ?? this.#ownLoaded(index);
     const start = { records: this.role.records(index), absence: missing.findAbsence(this.role, index) };
     const slot = new BrokerSlot(index, host, clock.wallMs());
+    // The load yields when the callback reports that this turn's budget is spent.
     const work = slot.load(start, (steps = 1) => !this.#loadBudget.take(steps));
     if (work.next().done === true) return this.#own(index, slot);
     const drop = this.#slices.add(this.#loadRest(index, slot, work));
@@ -462,6 +468,7 @@ export class OwnedSlots {
 
   #dispatchEffects(owned: OwnedSlot, { notices, jobs }: SlotEffects): void {
     for (const { node, notice, holdsBack } of notices) {
+      // `holdsBack` is a client id whose next connection must wait until this disconnect notice has taken effect.
       if (holdsBack === undefined) this.#deps.notices.send(node, notice);
       else {
         const arrived = new Promise<boolean>((resolve) => this.#deps.notices.send(node, notice, resolve));

@@ -62,6 +62,7 @@ export class Resends {
 
   async #mapOutcomeAsync({ topic, payload, retain }: Message, outcome: Promise<number>): Promise<number> {
     const code = await outcome;
+    // `unspecified` comes from a handler that threw, and `quota` for a retained message from a full store.
     const mayBeTransient = code === codes.unspecified || (code === codes.quota && retain);
     if (code === codes.busy || (!mayBeTransient && this.#failures.size === 0)) return code;
     const key = hashBytes(payload, hashText(topic));

@@ -69,7 +69,10 @@ export class RevokedSessions {
     return this.#version;
   }
 
-  /** Records the revocation of a verified user. */
+  /**
+   * Records the revocation of a verified user. `findRights` is set if the user has lost a permission, and returns the
+   * current ones.
+   */
   onRevoked(user: string, { keepsSessions, endsWills, findRights, late }: Revocation): void {
     if (!keepsSessions) this.add('session', user, late);
     else if (endsWills === true) this.add('will', user, late);
@@ -95,6 +98,7 @@ export class RevokedSessions {
     this.#onChange();
   }
 
+  /** Starts the checks that are due, and forgets old revocations. */
   tick(): void {
     const nowMs = this.#clock.wallMs();
     if (nowMs >= this.#dueMs) {
@@ -117,6 +121,7 @@ export class RevokedSessions {
     const settledMs = this.#clock.wallMs() - closeGraceMs;
     for (const client of clients.all.values()) {
       const isConnected = client.record.state === 'connected';
+      // The time is `Infinity` if the client is not revoked, so `MAX_VALUE` admits every actual revocation.
       if (this.#marks.session.findAt(client) <= (isConnected ? settledMs : Number.MAX_VALUE)) clients.revoke(client);
       else if (!isConnected) this.#checkWill(clients, client);
     }
@@ -157,7 +162,8 @@ export class RevokedSessions {
 function isRefused({ clientId, filters }: SessionInfo, permissions: SessionRights | undefined): boolean {
   // A later change of the permissions schedules its own check.
   if (permissions === undefined || permissions.revoked.cancelled) return false;
-  // A suspended tenant has no permissions, but keeps its sessions.
+  // A tenant has a `phase` while it is not active, as when it is suspended. It then has no permissions, but keeps its
+  // sessions.
   if (permissions.scope?.tenant?.phase !== undefined) return false;
   return (
     !permissions.allows('mqtt-session', clientId) ||
@@ -197,6 +203,8 @@ class Marks {
     all.delete(target);
     all.set(target, {
       heardMs: nowMs,
+      // If this node verifies logins itself (`isCheckedHere`), all that it has admitted so far used the old
+      // credentials.
       hereMs: Math.max(hereMs, late?.isCheckedHere === true ? nowMs : changedMs),
       elsewhereMs: Math.max(elsewhereMs, changedMs),
     });

@@ -39,6 +39,7 @@ export class SharedRoutes {
     this.#view = {
       self: cluster.peers.self,
       strategy,
+      // Picks a random index.
       draw: (count) => random.below(count),
       isBusy: ({ connection }) => sessions.findSession(connection)?.isReady === false,
       countPending: (member) => {
@@ -78,6 +79,7 @@ export class SharedRoutes {
       if (cluster.outbox.isFull) return codes.busy;
       return this.#track(member, this.give(clientId, shared, message, undefined));
     }
+    // A member without a node is offline, and only a stored session could keep the message for it.
     if (node === undefined) return codes.noSubscribers;
     if (sessions.deliver(connection, message, terms)) return codes.success;
     const notice = {

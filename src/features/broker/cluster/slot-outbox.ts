@@ -26,8 +26,8 @@ interface PostedCommand extends NumberedCommand {
   /** Number of slots that have not confirmed the command. */
   slotsLeft: number;
   /**
-   * Identifies the last request that included this command. The mark is cheaper than a set, for a command that is in
-   * hundreds of queues.
+   * The array of queues of the last request that included this command, used only for its identity. It prevents listing
+   * the command twice, and is cheaper than a set for a command that is in hundreds of queues.
    */
   listedIn: object | undefined;
   /** The combined responses so far. */
@@ -241,6 +241,7 @@ export class SlotOutbox {
       slots: queues.map(({ slot }) => slot),
       commands,
     });
+    // The owner may apply only the first commands. `last` is the number of the last one that it has responded to, or 0.
     const last = commands[(reply?.answers.length ?? 0) - 1]?.number ?? 0;
     const confirmed = new Set(reply?.confirmed);
     if (confirmed.size < queues.length) counters.slotRetries += 1;
@@ -309,7 +310,8 @@ function combine({ command, answer: known }: PostedCommand, next: SlotResponse):
     return { kind: 'slots', slots: [...new Set([...known.slots, ...next.slots])] };
   }
   if (command.kind !== 'publish' || known?.kind !== 'done' || responseToCode(next) === codes.busy) return next;
-  // One slot without capacity is enough to withhold the acknowledgement.
+  // One `busy` slot is enough to withhold the acknowledgement. Otherwise one `success` means that there was a
+  // subscriber.
   return known.code === codes.success || known.code === codes.busy ? known : next;
 }
 

@@ -26,6 +26,7 @@ export async function* readSorted<T>(
     const after: string = next;
     const nodes = [peers.self, ...peers.others.keys()];
     const replies = await Promise.all(nodes.map((node) => peers.request(node, { ...request, after })));
+    // A reply lists in `confirmed` the slots that it covers, and has its page in `answers`.
     const covered = new Set(replies.flatMap((reply) => reply?.confirmed ?? []));
     const command =
       request.kind === 'sessions'

@@ -14,12 +14,13 @@ export function createBrokerDevices(
   logger: Logger,
 ): BrokerDevices {
   const hasJson = protocol === undefined || protocol.name.split('+').includes('json');
+  // A device of the JSON protocol may subscribe to `{product}/{device}/#`, which includes its commands.
   const findCommandsIn = (filter: string): string | undefined =>
     hasJson && /^[^/]+\/[^/]+\/#$/.test(filter) && protocol?.claimsFilter?.(filter) !== true
       ? `${filter.slice(0, -1)}command/#`
       : undefined;
-  // A message without a subscriber is normal for a plain broker, so it warns only once. With a protocol, the sender may
-  // be a device that uses the wrong topics.
+  // `reportUnwanted` warns about messages that nobody receives, once per first topic level. They are normal for a plain
+  // broker, so it warns only once. With a protocol, the sender may be a device that uses the wrong topics.
   const reportsMax = protocol === undefined ? 1 : 64;
   const reported = new Set<string>();
   const reportUnwanted = (topic: string): void => {
@@ -31,6 +32,7 @@ export function createBrokerDevices(
     const message = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
     logger.warn(message, { topic: topic.slice(0, 200) });
   };
+  // A private topic is shared by all devices, so its messages go only to the gateway. Tenants have their own protocols.
   const tenantProtocol = protocol?.forTenants?.find((one) => one.isPrivateTopic !== undefined);
   const isPrivateTopic = (topic: string, tenant: string | undefined): boolean =>
     (tenant === undefined ? protocol : tenantProtocol)?.isPrivateTopic?.(topic) === true;

@@ -71,10 +71,12 @@ export interface BrokerDevices {
 
 /** The part of a broker client that a `DeviceView` uses. */
 interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user'> {
+  /** Number of commands that may be in flight. */
   readonly commandsMax: number;
   /** Whether a subscription of the client's session matches the topic. */
   isSubscribed(topic: string): boolean;
   readonly readRetained: ReadRetained;
+  /** The client's memory account. `keep` charges bytes to it, and returns false if they exceed the quota. */
   readonly holding: Pick<Holding, 'keep'>;
   close(code: number, why: string): void;
 }
@@ -179,6 +181,7 @@ export class DeviceView implements DeviceClient {
     return true;
   }
 
+  /** Whether the client may act (`speak`) for a device. */
   allows(device: DeviceRef): boolean {
     const { tenant } = this;
     const named = tenant === undefined ? device : { product: toClusterName(tenant, device.product), id: device.id };
@@ -187,8 +190,8 @@ export class DeviceView implements DeviceClient {
 
   mayTakeOver(device: DeviceRef, filter: string): boolean {
     const own = `${toOwnName(device.product)}/${device.id}`;
-    // Only a protocol knows the topics on which its devices publish. For protocols other than JSON, the command topics
-    // are checked instead.
+    // A takeover needs the permission to publish as the device. Those topics are known only for the JSON protocol, so
+    // for other protocols a sample topic of the command filter is checked instead.
     const topics = filter.startsWith(`${own}/`)
       ? [`${own}/report`, `${own}/reply`]
       : [filter.replaceAll(/[+#]/g, 'any')];
@@ -201,8 +204,8 @@ export class DeviceView implements DeviceClient {
 
   /**
    * Sends a command, and at QoS 1 resolves when the client has acknowledged it. The client must have subscribed to its
-   * commands, unless the message is pushed, or is a response that matches another subscription. Inside, the packet
-   * identifier 0 means QoS 0.
+   * commands, with two exceptions: `isPushed` needs no subscription, and a response (`isAnswer`) may match any
+   * subscription of the session.
    */
   async send(command: TransportMessage): Promise<void> {
     const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
@@ -221,6 +224,7 @@ export class DeviceView implements DeviceClient {
       retain,
       properties: { userProperties: Object.entries(headers) },
     });
+    // The packet identifier 0 means QoS 0.
     const write = (packetId: number): boolean => {
       const delivery = new Delivery(message, packetId === 0 ? 0 : 1, {
         retain,
@@ -245,8 +249,9 @@ export class DeviceView implements DeviceClient {
   }
 
   /**
-   * Whether the client may publish on a topic that is not its own, which is safe because `onMessage` checks the device.
-   * Wills and delayed messages have no such check.
+   * Whether the client may send a message to the gateway on a topic that its permissions do not cover, such as that of
+   * a child, or one that several devices share. This is safe because `onMessage` checks the device. Wills and delayed
+   * messages have no such check, and must not rely on it.
    */
   mayOffer(topic: string): boolean {
     const principal = this.#principal;
@@ -258,6 +263,7 @@ export class DeviceView implements DeviceClient {
     return isShared === true && principal.allowsAtGateway('mqtt-publish', topic);
   }
 
+  /** If the topic belongs to a child, returns that device and the parent (`via`) that carries its messages. */
   #findOrigin(topic: string): DeviceOrigin | undefined {
     const child = this.#findChild?.(topic);
     return child === undefined
@@ -271,6 +277,7 @@ export class DeviceView implements DeviceClient {
     return filters.some(({ isShared }) => isShared) ? 'shared' : 'plain';
   }
 
+  /** Passes retained messages to the gateway again, for a device protocol that has lost its state. */
   replayRetained(request: RetainedWish): void {
     this.#replay(request).catch((error: unknown) => {
       this.#reports.add('unreadable', this.clientId, `the retained messages about its devices: ${errorText(error)}`);
@@ -340,9 +347,10 @@ export class DeviceView implements DeviceClient {
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
     const headers = userProperties === undefined ? noHeaders : toHeaders(userProperties, publisher);
     const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic) };
-    // The retain flag alone does not identify an old message from `scalebus retained copy`: devices set it on live
-    // messages, and bridges forward it.
+    // `isCopy` marks an old message that the command `scalebus retained copy` publishes again. The retain flag alone
+    // does not identify it, because devices set that on live messages too, and bridges forward it.
     const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdPrefix);
+    // If the gateway has not accepted this client, nobody has checked that it may publish for the child.
     const unchecked = live.child === undefined ? 'retry' : 'not-authorized';
     const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? unchecked;
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
@@ -440,7 +448,7 @@ export class DeviceView implements DeviceClient {
     const filter = this.#filters?.get(`${product}/${id}/#`);
     if (filter === undefined) return;
     filter.mayOnlyWatch = false;
-    // An event alone does not prove that these topics belong to a device.
+    // Any client may publish on such a topic, so only a report, a received command or a known device counts as proof.
     const isDevice =
       kind === 'report' || this.#hasReceivedCommand || this.#handlers?.isDevice?.({ product, id }) === true;
     if (!isDevice) return;
@@ -492,6 +500,7 @@ function toHeaders(
   properties: readonly (readonly [string, string])[],
   publisher: string | undefined,
 ): Readonly<Record<string, string>> {
+  // Sizes are upper bounds: a UTF-16 code unit takes at most 3 bytes in UTF-8.
   let capacity = headersBytesMax - 64 - (publisher === undefined ? 0 : 16 + 3 * publisher.length);
   const fitting = [...new Map(properties)].filter(([name, value]) => {
     const size = 3 * (name.length + value.length);

@@ -15,9 +15,10 @@ interface SharedRead {
 }
 
 /**
- * Reads retained messages again for a device protocol that has lost their state with a connection or a node, such as
- * the discovery announcements of Home Assistant devices. A client gets only the messages that it has published itself.
- * A query with `parent` instead finds out which children of that device are online, whoever published it.
+ * Reads retained messages again for a device protocol that has lost its state with a connection or a node, such as the
+ * discovery announcements of Home Assistant devices. A query (`RetainedWish`) lists topic filters, and a client gets
+ * only the matching messages that it has published itself. A query with `parent` instead finds out which devices behind
+ * that parent device are online, so it gets the messages of all publishers.
  *
  * Only one read runs at a time, because all clients connect concurrently after a restart.
  */

@@ -17,6 +17,7 @@ import type { ResolvedLogin } from '../logins/login-options.js';
  * access token (`token`), or `other`.
  */
 export function toListenerLogin(node: HostNode, login: ResolvedLogin | Authenticate): ListenerLogin {
+  // A function that is not the application's own hook is the built-in device login.
   if (typeof login === 'function') return isHook(node, login) ? 'other' : 'device';
   if (login.kind === 'anonymous') return 'none';
   if (login.kind === 'device-tokens') return 'token';

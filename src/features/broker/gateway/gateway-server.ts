@@ -172,10 +172,11 @@ export class GatewayServer implements NetworkComponent {
     if (holdsId) this.#byId.set(clientId, client);
     this.#clients.add(client);
     counters.clients = this.#clients.size;
+    // Before MQTT 5, a client cannot know the size limit, so an oversized packet does not close its connection.
     port.handOver({ silenceMs: terms.silenceMs, keepsLarge: level < 5 }, client);
     port.send(writeSuccessConnack(connect, terms, clientId, this.#preset));
-    // Deferred, because the next connection may also be admitted synchronously, and a long queue would overflow the
-    // stack.
+    // Ending the handshake lets the next queued connection begin. That one may also be admitted synchronously, so the
+    // call is deferred, or a long queue would overflow the stack.
     void Promise.resolve().then(() => port.endHandshake());
     this.#accept?.(client);
     port.proceed();

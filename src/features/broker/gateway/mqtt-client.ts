@@ -99,6 +99,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#window = new CommandWindow(deps.commandRules, () => terms.receiveMax);
   }
 
+  /** Extra information from a built-in device login, such as that the client may only request its secret. */
   get pass(): DeviceClient['pass'] {
     return this.#deps.pass;
   }
@@ -111,7 +112,9 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#handlers = handlers;
   }
 
+  /** Sends a message to the device. At QoS 1, resolves when the device has acknowledged it. */
   send(message: TransportMessage): Promise<void> {
+    // A response (`isAnswer`) that is marked `isPushed` needs no subscription, and then goes at QoS 0.
     const isPushed = message.isAnswer === true && message.isPushed === true;
     const qos = this.#findQos(message.topic) ?? (isPushed ? 0 : undefined);
     const error = this.#findSendError(message, qos);
@@ -146,6 +149,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     return 'more';
   }
 
+  /** Receives the start of a packet that exceeds the size limit. */
   onLarge(start: Uint8Array): FrameAction {
     return this.#incoming.onLarge(start);
   }
@@ -195,6 +199,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     if (sentAt === undefined) return;
     this.#cancelAckTimer = whenOverdue(clock, after(sentAt, options.ackTimeoutMs), () => {
       const [oldest] = this.#sentAt.values();
+      // The command that this timer was set for has been acknowledged.
       if (oldest !== sentAt) return this.#armAckTimer();
       counters.ackTimeouts += 1;
       this.#warn('an MQTT client was disconnected', { reason: 'no acknowledgement within ackTimeout' });
@@ -220,7 +225,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
       const qos = requested === 0 ? 0 : 1;
       const refusal = this.#grant(filter, qos);
       if (refusal === undefined) return qos;
-      // The gateway itself reports unauthorized filters.
+      // The device layer has already logged an unauthorized filter.
       if (refusal !== 'not-authorized') {
         this.#warn('an MQTT client may not subscribe to a filter', { filter: filter.slice(0, 200), reason: refusal });
       }
@@ -332,6 +337,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#deps.onEnded(this);
     this.#cancelAckTimer?.();
     this.#window.end();
+    // `left` is a normal DISCONNECT, which discards the will.
     if (end !== 'left') this.#deliverWill();
     this.#handlers?.onClosed(end);
   }

@@ -119,7 +119,8 @@ export class MqttIncoming {
   #wait(waiting: PendingAck): FrameAction {
     const { version, inFlightMax } = this.#deps;
     this.#waiting.push(waiting);
-    // MQTT 3.1.1 has no Receive Maximum, so reading pauses instead.
+    // MQTT 3.1.1 has no Receive Maximum, so reading pauses at the limit instead. An MQTT 5 client is held to it by
+    // `#findViolation`, but that does not count QoS 0 messages, so its reading pauses at twice the limit.
     return this.#waiting.length >= (version === 4 ? 1 : 2) * inFlightMax ? 'wait' : 'more';
   }
 

@@ -36,6 +36,7 @@ export function classifyTopic(topic: string): 'valid' | 'refused' | 'violation' 
     // Fast path for letters, digits and the other printable ASCII characters above the slash.
     if (code > slash && code < 0x7f) continue;
     if (code === slash) levels += 1;
+    // The wildcards `+` and `#`, the null character, and the replacement for invalid UTF-8.
     else if (code === 0x2b || code === 0x23 || code === 0 || code === 0xfffd) return 'violation';
     else if (code < 0x20 || code === 0x7f) isRefused = true;
   }
@@ -68,6 +69,7 @@ export function propertiesToHeaders(properties: readonly UserProperty[] | undefi
   let bytes = 0;
   let dropped = 0;
   for (const [name, value] of new Map(properties)) {
+    // An upper bound: a UTF-16 code unit takes at most 3 bytes in UTF-8.
     const size = 3 * (name.length + value.length);
     const fits = entries.length < headersMax - 1 && bytes + size <= headersBytesMax - reservedBytes;
     if (name !== '' && fits && isCleanString(name) && isCleanString(value)) {

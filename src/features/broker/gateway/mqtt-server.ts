@@ -47,6 +47,7 @@ export class MqttServer {
   #server: ConnectionServer | undefined;
   #owner: PortOwner | undefined;
   #stopping: Promise<void> | undefined;
+  /** Set while `stop` waits for the last channel to close. */
   #onEmpty: (() => void) | undefined;
 
   /** Throws `invalid-options` or `insecure-address`. */
@@ -108,6 +109,7 @@ export class MqttServer {
     const { clientsMax, connectingMax } = this.#options;
     const { remote, countBytes } = connection;
     const isFull = this.#channels.size + this.#queue.size >= clientsMax;
+    // At the limit, an unauthenticated connection of another address may be dropped to make space.
     const hasCapacity = this.#stopping === undefined && (!isFull || this.#preAuthLimit.makeSpace(remote));
     // A connection may skip the queue if another address fills it.
     const maySkipQueue = this.#connecting >= connectingMax && this.#preAuthLimit.isOutnumbered(remote);
@@ -127,6 +129,7 @@ export class MqttServer {
     else this.#queue.add(connection);
   }
 
+  /** Closes an unauthenticated connection for which `#preAuthLimit` no longer has space. */
   #drop(connection: Connection): void {
     this.counters.overLimit += 1;
     if (this.#queue.delete(connection)) this.#discard(connection);

@@ -107,6 +107,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     this.#handlers = handlers;
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
+    // The channel uses the version only to decide whether an oversized packet is an error.
     channel.version = keepsLarge ? 4 : 5;
     channel.handOver(this, packetBytesMax);
     channel.watch(silenceMs);
@@ -145,6 +146,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     this.#deps.channel.destroy();
   }
 
+  /** Checks the first byte of the connection, so that other protocols are rejected before anything is buffered. */
   isGreeting(byte: number): boolean {
     return byte === connectHead;
   }
@@ -159,6 +161,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     return this.#handlers?.onLarge?.(start) ?? 'stop';
   }
 
+  /** Called if the bytes are not an MQTT packet, or the packet is too large. */
   onGarbage(error: 'malformed' | 'too-large'): void {
     const { counters, channel, log, remote } = this.#deps;
     if (error === 'malformed') counters.malformed += 1;

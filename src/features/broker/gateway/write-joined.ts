@@ -19,6 +19,8 @@ export function writeJoined(connection: Connection, packets: readonly Uint8Array
   const isLarge = length > sharedBytes / 4;
   // A client that does not read must not keep many shared blocks in memory.
   const isShared = !isLarge && connection.bufferedBytes < 1;
+  // A single packet is written without copying, unless it is so small that the shared buffer is cheaper, or the write
+  // will wait and the packet could keep a larger buffer alive.
   if (first?.length === length && (isLarge || (isShared && length > inHeapBytesMax))) return connection.write(first);
   const joined = isShared ? viewOfShared(length) : Buffer.allocUnsafeSlow(length);
   let at = 0;
@@ -27,6 +29,7 @@ export function writeJoined(connection: Connection, packets: readonly Uint8Array
     at += packet.length;
   }
   connection.write(joined);
+  // The connection still needs these bytes, so later writes must not overwrite them.
   if (isShared && connection.bufferedBytes > 0) beginAt(used + length);
 }
 

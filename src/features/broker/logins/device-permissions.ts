@@ -71,6 +71,7 @@ export class DevicePermissions {
    * or its children, and those that `shared` allows, which are topics that all devices use.
    */
   of(device: string, pass: LoginPass | undefined, shared?: Required<BrokerRights>): DeviceGrant {
+    // Topics use the name of the device without its tenant.
     const [owners, own] = [this.#ownersOf(device), toOwnName(device)];
     const root = hasOwnTopics(device) ? `${own}/` : undefined;
     const isBelow = (topic: string): boolean => root !== undefined && topic.startsWith(root);
@@ -81,6 +82,8 @@ export class DevicePermissions {
         ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(own, topic))
         : undefined;
     return {
+      // With a protocol, the gateway knows the command topics, so `readsCommands` lets it send them without a further
+      // check.
       pass: owners === undefined ? pass : { ...pass, readsCommands: true, findChild },
       mayPublish: (topic) => {
         if (topic === lastAllowedTopic || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
@@ -111,6 +114,7 @@ export class DevicePermissions {
       const patterns = device.includes('/') ? productsOf(this.#node).find(product)?.model.clientIds : undefined;
       // The id is substituted after the split, so that a `*` in it is not a wildcard.
       const toLiterals = (pattern: string): string[] => pattern.split('*').map((one) => one.split('{device}').join(id));
+      // A product without patterns allows every client id.
       if (patterns?.some((pattern) => matchesWildcardParts(toLiterals(pattern), attempt.clientId)) !== false) {
         return admission;
       }

@@ -27,8 +27,8 @@ export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
     const known = names.filter((_name, index) => entries[index]?.secretNames?.includes('secureKey') === true);
     const { host } = await loadDevices(node);
     for (const product of known) {
-      // A product that requires no secret would admit a device without calling the check, so the result of the check is
-      // recorded.
+      // If the product requires no secret, `login` admits the device without calling this callback. So record whether
+      // the signature was really verified.
       const proof = { isGiven: false };
       const verdict = await host.login(
         { product, id },
@@ -57,10 +57,11 @@ export function isJetLinksSignature(
 }
 
 /**
- * Admits a device to its own topics. These can name only the device and its children, and the directory checks the
- * parent of a child.
+ * Admits a device to its own topics. These topics can name only the device itself and the child devices behind it. For
+ * a child, the device directory checks that this device is its parent.
  */
 function admit({ product, id }: DeviceRef, products: Products): BrokerAdmission {
+  // JetLinks topics may begin with a slash.
   const base = `${product}/${id}/`;
   const isOwn = (topic: string): boolean => topic.startsWith(base, topic.startsWith('/') ? 1 : 0);
   return {

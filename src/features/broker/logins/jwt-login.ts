@@ -50,6 +50,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
     };
     let claims: JWTPayload;
     try {
+      // `majorityMs` is the wall time on which most nodes agree.
       claims = await verify(token, key, { ...checks, currentDate: timeToDate(majorityMs(clock)) });
     } catch (error) {
       if (error instanceof errors.JWTExpired) return refuse(expired);
@@ -60,6 +61,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
       }
       throw error;
     }
+    // The library has applied `earlyMs` to the expiry too, so the expiry is checked again with `lateMs`.
     const { acl, exp } = claims;
     const untilMs = exp === undefined ? undefined : exp * 1000 + lateMs;
     if (untilMs !== undefined && untilMs <= majorityMs(clock)) return refuse(expired);
@@ -129,6 +131,7 @@ async function openKey(login: JwtLogin, deps: LoginDeps): Promise<JWTVerifyGetKe
   const { secret, publicKey = '', jwksUrl } = login;
   if (jwksUrl !== undefined) return openKeyServer(jwksUrl, login, deps);
   if (secret === undefined) {
+    // An inline key needs no file. `watch` then calls the function without an argument.
     return deps.files.watch(isPem(publicKey) ? [] : [publicKey], (text = publicKey) => createPublicKey(text));
   }
   const key = createSecretKey(secret, 'utf8');

@@ -48,12 +48,16 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
     );
   }
   if (login.kind === 'certificate') return byCertificate;
+  // The remaining kind is `accounts`. Its permissions may depend on the labels of devices.
   await followLabels(deps.node);
   onStop(parts.access.revocations.listen(revoke));
   return byAccount(parts.access, passwordsOf(deps.node));
 }
 
-/** The login `accounts`, which checks the key or password of a cluster account. A tenant with a `phase` is blocked. */
+/**
+ * The login `accounts`, which checks the key or password of a cluster account. A tenant has a `phase` only while it is
+ * blocked, as when it is suspended.
+ */
 function byAccount(access: Access, passwords: Passwords): Login {
   return ({ user = '', password = emptyBytes }) => {
     const key = access.keyOf(user);
@@ -94,6 +98,8 @@ async function openPasswordFile(path: string, { files, revoke, addUsers }: Login
       revoke(user, { why, keepsSessions: true, endsWills: true });
     }
   };
+  // The last callback runs once the file has stopped changing. Only then does a missing user count as removed, so that
+  // a half-written file ends no sessions.
   await files.watch([path], read, () => {
     for (const user of changed) if (!hashes.has(user)) revoke(user, { why, keepsSessions: false });
     changed.clear();
@@ -114,6 +120,7 @@ function createDeviceLogin(devices: Pick<Devices, 'authenticate'>, permissions: 
     if (!permissions.isDevice(user)) return nextLogin;
     const admission = await devices.authenticate(attempt);
     if (admission.kind === 'refused') return admission;
+    // `enrol` is set if the device has only the secret of its product, with which it may request one of its own.
     if (admission.pass?.enrol !== undefined) return admitEnrolling({ name: user }, enrolTopicsOf(user), admission.pass);
     return { ...admission, ...permissions.of(user, admission.pass) };
   };

@@ -28,6 +28,7 @@ export function readPasswordFile(text: string): ReadonlyMap<string, string> {
 /** Returns the check for a hash that names its algorithm: `$6$` and `$7$` of mosquitto, or bcrypt. */
 export function findPasswordCheck(hash: string): CheckPassword | undefined {
   if (/^\$2[aby]\$\d\d\$[./A-Za-z\d]{53}$/.test(hash)) return (password) => checkBcrypt(password, hash);
+  // `$6$SALT$HASH` is salted SHA-512, and `$7$ROUNDS$SALT$HASH` is PBKDF2.
   const [, rounds, saltText, expected] =
     /^\$(?:6|7\$([1-9]\d{0,6}))\$([A-Za-z\d+/]+={0,2})\$([A-Za-z\d+/]{86}==)$/.exec(hash) ?? [];
   if (saltText === undefined || expected === undefined || saltText.length % 4 !== 0) return undefined;

@@ -27,6 +27,7 @@ export async function createSqlLogin(login: SqlLogin, deps: LoginDeps): Promise<
   const { run, mark } = await openDatabase(login, deps);
   const select = async (query: string, { clientId, user = '' }: ClientNames): Promise<readonly unknown[]> => {
     const values: string[] = [];
+    // Replace each placeholder, with any quotes around it, by a parameter. `push` returns its 1-based number.
     const sql = query.replaceAll(/('?)\$\{(username|clientid)\}\1/g, (_all, _quote, name) =>
       mark(values.push(name === 'username' ? user : clientId)),
     );

@@ -51,8 +51,9 @@ export async function admitTenantDevice(
 ): Promise<Verdict> {
   const tenant = access.findTenant(name);
   if (tenant === undefined) return badCredentials;
-  // A tenant with a `phase` is blocked. This test must precede `check`, which may register the device.
+  // A tenant has a `phase` only while it is blocked. This test must precede `check`, which may register the device.
   if (tenant.phase !== undefined) return { kind: 'refused', reason: 'not-authorized' };
+  // Taken before the check, so that a revocation during the check is noticed.
   const [since, tenantRevoked] = [revocations.count, access.signalOfTenant(name)];
   const admission = await check();
   if (admission.kind === 'refused') return admission;
@@ -60,6 +61,7 @@ export async function admitTenantDevice(
   if (findTenant(user) !== name || !rights.isDevice(user)) return badCredentials;
   const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), tenantRevoked);
   const info = { name: user, scope: { tenant }, revoked };
+  // `enrol` is set if the device has only the secret of its product, with which it may request one of its own.
   if (pass?.enrol !== undefined) return admitEnrolling(info, enrolTopicsOf(user), pass);
   const granted = rights.of(user, pass);
   const grants = admissionToGrants({

@@ -46,6 +46,7 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   return (attempt) => {
     const { user = '', clientId, password } = attempt;
     const isNew = (user === '' ? clientId : user) === provisionUser && (password?.length ?? 0) === 0;
+    // Provisioning needs a private response topic, because otherwise other clients could read the new token.
     if (!isNew || !isPrivate(provisionTopics.answer) || !hasProvisioning(node)) return byToken(attempt);
     return admitEnrolling({ name: provisionUser }, provisionTopics, {
       untilMs: majorityMs(node.parts.clock) + enrolMs,
@@ -69,17 +70,18 @@ function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): L
       if (admission.kind === 'admitted') {
         return { ...admission, ...permissions.of(admission.user ?? '', admission.pass) };
       }
-      // The tenant form is tried second, because an ordinary token may also contain `@`, and no tenant may shadow it.
+      // The form `TOKEN@tenant` is tried second, because an ordinary token may also contain `@`, and must not be
+      // mistaken for a tenant's.
       const verdict = isBadCredentials(admission) ? await checkTenantToken(node, user, permissions) : admission;
       return isBadCredentials(verdict) ? nextLogin : verdict;
     };
-    // With a certificate, the user name may be meant for the next login. Such attempts are counted separately, and go
-    // on to the next login when they exceed the limit.
+    // If the client has a certificate, its user name may be meant for the next login method rather than be a token. So
+    // its failures are counted separately, and above the limit it goes on to the next method instead of being refused.
     const names = certificate?.authorized === true ? certificate.names : undefined;
     const account = names === undefined ? '' : `certificate ${names[0] ?? ''}`;
     // The broker limits wrong passwords, but does not know that this user name is a secret, so the limit is applied
-    // here. `isRight` returns `undefined` for a result that says nothing about the token, and `held` is the result
-    // while the limit is exceeded.
+    // here. `way` is the protocol. `isRight` says whether the token was correct, or returns `undefined` for a result
+    // that says nothing about it. `held` gives the result while the limit is exceeded.
     return guessesOf(node).guard({ way: 'mqtt', remote, account, client: clientId, secret }, check, {
       isRight: ({ kind }) =>
         kind === 'admitted' || (kind === 'next' && names?.includes(user) !== true ? false : undefined),

@@ -8,6 +8,7 @@ export interface DelayedTopic {
 
 /** Whether a topic requests delayed publication. */
 export function isDelayedTopic(topic: string): boolean {
+  // Testing for the `$` first is a fast path for ordinary topics.
   return topic.charCodeAt(0) === 0x24 && topic.startsWith('$delayed/');
 }
 

@@ -45,6 +45,7 @@ export class RemoteSession implements ClientSession {
    * Maximum.
    */
   readonly #held: { readonly notice: SendNotice; readonly message: Message | undefined }[] = [];
+  /** Packet identifiers of the client's QoS 2 messages that await PUBREL. */
   #incoming: Set<number> | undefined;
   /** The highest `place` received from the slot. A notice at or below it is a duplicate or a PUBREL. */
   #lastPlace = 0;
@@ -94,8 +95,8 @@ export class RemoteSession implements ClientSession {
    * everything that is in flight.
    */
   onSend(notice: SendNotice, message: Message | undefined): void {
-    // Earlier packets were lost while the owner considered this node dead. All are resent after this node next reports
-    // its connections to the slot.
+    // `previous` is the `place` of the packet before this one. If that never arrived, packets were lost while the
+    // slot's owner considered this node dead. The slot resends them all after this node next reports its connections.
     if (notice.previous > this.#lastPlace) return;
     if (notice.place > this.#lastPlace) {
       this.#lastPlace = notice.place;
@@ -103,6 +104,7 @@ export class RemoteSession implements ClientSession {
       this.proceed();
       return;
     }
+    // Not a new message. The only case to handle is the PUBREL for a PUBREC that the slot has now stored.
     const expected = this.#expectedAcks.get(notice.packetId);
     if (message !== undefined || expected?.place !== notice.place || expected.packet !== 'none') return;
     expected.packet = 'pubcomp';
@@ -121,6 +123,7 @@ export class RemoteSession implements ClientSession {
     return this.#acknowledge('puback', packetId, code);
   }
 
+  /** A repeated PUBREC is not forwarded to the slot. It gets the PUBREL again if that was already sent. */
   onPubrec(packetId: number, code: number): boolean {
     const expected = this.#expectedAcks.get(packetId)?.packet;
     if (expected === 'pubcomp') this.#link?.release(packetId);
@@ -166,7 +169,7 @@ export class RemoteSession implements ClientSession {
       return;
     }
     if (isAllowed) this.#effects.onDropped('too-large', topic);
-    // Withholding a device's own message is not a loss, so that is not reported.
+    // If the topic is readable without the publisher, the message was only the echo of a device's own. That is no loss.
     else if (!this.#effects.mayRead(topic)) this.#effects.onDropped('not-allowed', topic);
     this.#effects.acknowledge(packet, packetId, codes.unspecified);
   }
@@ -178,6 +181,7 @@ export class RemoteSession implements ClientSession {
     if (packet === 'pubrec' && code < 0x80) expected.packet = 'none';
     else this.#expectedAcks.delete(packetId);
     if (code >= 0x80) this.#effects.onDropped('refused');
+    // A PUBACK may be delayed for batching while at most half of the client's Receive Maximum is in use.
     const inFlightCount = this.#waitingCount + this.#expectedAcks.size + this.#held.length + 1;
     const mayWait = packet === 'puback' && 2 * inFlightCount <= (this.#link?.receiveMax ?? 0);
     this.#waitingCount = mayWait ? this.#waitingCount + 1 : 0;

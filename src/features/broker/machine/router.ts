@@ -110,6 +110,7 @@ export class Router {
   /** Delivers a message to every client that is subscribed to its topic. Returns the number of these clients. */
   route(message: Message, now: MonotonicMs): number {
     const targets = this.#cache.get(message.topic) ?? this.#find(message.topic);
+    // With several receivers, the message caches its encoded packets in `templates`, so that it is encoded only once.
     if (targets.length > 1) message.templates ??= [];
     let shared: Delivery | undefined;
     for (const target of targets) {

@@ -36,8 +36,8 @@ export interface SessionLink {
   /** Maximum number of unacknowledged messages that the client accepts. */
   readonly receiveMax: number;
   /**
-   * Number of further queued messages that the link can buffer until the client has capacity. They count as sent. @defaultValue
-   * 0
+   * Number of further queued messages that the link can buffer until the client has capacity. They count as sent.
+   * @defaultValue 0
    */
   readonly aheadMax?: number;
   /** True while too many bytes wait for the client. `Session.proceed` MUST be called when that ends. */
@@ -458,6 +458,7 @@ export class Session {
         this.#observer.onDropped(this, delivery, 'queue-full');
         return;
       }
+      // `keptBytes` is the size with which a queued message is charged.
       freedBytes += oldest.message.keptBytes;
       this.#drop(oldest, 'queue-full');
     }
@@ -481,8 +482,9 @@ export class Session {
   }
 
   /**
-   * Returns why the quota or the heap has no space to queue this delivery, if that is so. A stored message from a
-   * client gets a more lenient check, because backpressure on its publisher normally acts first.
+   * Returns why the quota or the heap has no space to queue this delivery, if that is so. A message that a client has
+   * published for a stored session is checked against a higher, last-resort limit, because backpressure on its
+   * publisher normally acts first. An empty `publisher` means that the message does not come from a client.
    */
   #findRefusal({ stored, qos, message: { publisher, keptBytes } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
@@ -529,8 +531,8 @@ export class Session {
   }
 
   /**
-   * Accounts the properties and the topic of a message. Many sessions can share a message, so these count once per
-   * owner.
+   * Charges the memory of a message's properties and topic. Many sessions can share a message, so `share` counts it
+   * only once for each user or tenant.
    */
   #countProperties({ message }: Delivery, sign: 1 | -1): void {
     const textBytes = message.propertyBytes + 2 * message.topic.length;

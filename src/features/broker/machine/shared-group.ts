@@ -81,6 +81,10 @@ export class SharedGroup {
     return byKey([...this.#members], strategy === 'by-key' ? topic : messageId);
   }
 
+  /**
+   * Returns the next member in turn that has no load, or else the least loaded one. Load counts only for busy members,
+   * except with `least-pending`.
+   */
   #chooseRoundRobin(members: readonly SharedMember[], view: MemberView): SharedMember | undefined {
     let best = 0;
     let minLoad = Number.POSITIVE_INFINITY;
@@ -112,6 +116,7 @@ function without(members: readonly SharedMember[], except: readonly string[]): r
   return except.length === 0 ? members : members.filter(({ clientId }) => !except.includes(clientId));
 }
 
+/** Chooses by rendezvous hashing, so that few keys move when members come and go. */
 function byKey(members: readonly SharedMember[], key: string): SharedMember | undefined {
   const names = members.map(({ clientId }) => clientId);
   return members[findRendezvous(key, names)];

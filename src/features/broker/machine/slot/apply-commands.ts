@@ -41,6 +41,7 @@ export function applyCommands(
     endBytes -= command.kind === 'retain' ? retainBytes : commandBytes;
   }
   const last = { source, number: commands[responses.length - 1]?.number ?? 0 };
+  // Record the last command as seen in each changed slot, so that a resend is recognized as a duplicate.
   for (const { journal } of slots.values()) if (journal.hasEffects) journal.markSeen(last);
   return responses;
 }
@@ -95,6 +96,7 @@ function publish({ message: bytes, job }: CarriedMessage, serial: Serial, slots:
   for (const matching of host.subscribers.find(message.topic)) {
     const slot = slots.all.get(matching.slot);
     const own = slot === undefined ? codes.noSubscribers : deliver(publication, slot, matching);
+    // `busy` from any session wins, then `success`.
     if (code !== codes.busy && own !== codes.noSubscribers) code = own;
   }
   for (const slot of slots.keeping) bufferForMissing(publication, slot);
@@ -108,11 +110,13 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
   if (subscriptions.length === 0) return codes.noSubscribers;
   const terms = findTerms(session, subscriptions, message);
   const { queues } = slot.clients;
-  // This precedes the duplicate check, because the first response may have been `busy` too. No publisher waits for the
-  // response to a job.
+  // A session without capacity withholds the acknowledgement, so that the publisher resends. This precedes the
+  // duplicate check, because the first response may have been `busy` too. A job is exempt, because no publisher waits
+  // for it.
   if (job === undefined && queues.mustWithhold(session.clientId, message, terms, serial)) return codes.busy;
   if (isDuplicate(slot, serial, job) || isDeliveredLocally(slot, session, terms)) return codes.success;
   queues.deliver(session, message, stored, terms);
+  // Keeps an older retained message, which a new subscription may still be fetching, from following this one.
   if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
   changed?.add(slot);
   return codes.success;

@@ -58,6 +58,7 @@ export class BrokerSlot {
   readonly delayed: SlotDelayed;
   /** Buffers messages while nodes that may have more sessions of this slot are absent. */
   readonly gaps: SlotGaps;
+  /** Keeps an outdated retained message from following a newer one in a queue. */
   readonly newSubscribers: NewSubscribers = new NewSubscribers();
 
   constructor(index: number, host: SlotHost, wallMs: number) {
@@ -95,6 +96,7 @@ export class BrokerSlot {
   setTime(wallMs: number): void {
     const { journal } = this;
     journal.now = toMonotonicMs(Math.floor(wallMs));
+    // Messages expire by the time of most nodes if that is earlier, so that a fast clock does not delete them early.
     journal.expiryNow = toMonotonicMs(Math.floor(Math.min(wallMs, journal.host.majorityMs?.() ?? wallMs)));
   }
 
@@ -134,6 +136,8 @@ export class BrokerSlot {
     if (command.kind === 'read') return retained.read(command.filter, command.after);
     if (command.kind === 'list') return { kind: 'clients', clients: this.list(command.clientId) };
     if (command.kind === 'kick') return this.#kick(command, isDuplicate);
+    // The remaining command is `check`, with which a node lists its connections. The response has the slot's route (the
+    // filters that it needs messages for), and `isInformed` says whether the node will get later updates of it.
     const unknown = clients.check(node, command.connections, isDuplicate);
     return { kind: 'checked', route: clients.subscriptions.route, isInformed: journal.host.isBroker(node), unknown };
   }
@@ -156,6 +160,7 @@ export class BrokerSlot {
     if (isDuplicate) return codes.success;
     if (command.kind === 'close') {
       clients.close(client, { expiryMs: command.expiryMs, will: command.keepsWill ? client.record.will : undefined });
+      // Pass the client's queued messages of shared subscriptions on to other members.
       for (const { text, group } of client.session?.subscriptions.values() ?? []) {
         if (group !== undefined) clients.handOver(client, text);
       }
@@ -163,6 +168,7 @@ export class BrokerSlot {
       return codes.success;
     }
     const session = clients.sessionOf(client);
+    // A PUBREL. `uses` counts releases, so that a reused packet identifier gives its message a new id.
     if (command.kind === 'release') {
       clients.uses.onRelease(client.clientId, command.packetId);
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
@@ -252,6 +258,7 @@ export class BrokerSlot {
     return isDuplicate ? codes.success : this.#give(command, message, job ?? serial);
   }
 
+  /** Delivers a message to one client. Its terms are the QoS and flags with which the client gets it. */
   #give({ clientId, message: bytes, terms: given }: GiveCommand, message: Message, serial: Serial): number {
     const { clients, journal } = this;
     const client = clients.all.get(clientId);
@@ -259,12 +266,14 @@ export class BrokerSlot {
     if (given.shared !== undefined) {
       const subscription = client?.session?.subscriptions.get(given.shared);
       if (subscription === undefined) {
+        // The client has left the shared subscription, so another member gets the message.
         clients.share(given.shared, message, clientId);
         return codes.success;
       }
       terms = memberTerms(subscription, message);
     } else if (given.retain && this.newSubscribers.isReplaced(clientId, message.topic)) return codes.success;
     if (client === undefined) {
+      // The session may be on an absent node, so buffer the message if the slot is waiting for one.
       if (terms.qos > 0) this.gaps.buffer(message, { id: serialToText(serial), bytes }, clientId);
       return codes.noSubscribers;
     }

@@ -149,7 +149,12 @@ export type SlotResponse =
   | { readonly kind: 'done'; readonly code: number; readonly route?: SlotRoute | undefined }
   | {
       readonly kind: 'opened';
+      /**
+       * The session's counters of released QoS 2 packet identifiers, from which messages get ids. Only with strict
+       * replication.
+       */
       readonly uses?: PacketUses | undefined;
+      /** The Session Present flag of CONNACK. */
       readonly isPresent: boolean;
       readonly isStored: boolean;
       readonly subscriptions: readonly PlainSubscription[];
@@ -236,7 +241,7 @@ export interface HeldRequest {
   readonly isCrowded: boolean;
   /** The filters of the sessions whose queues fill the heap. */
   readonly filters: readonly string[];
-  /** Limits `filters` to the clients of these quota owners. If undefined, they apply to all clients. */
+  /** Limits `filters` to the clients of these users or tenants. If undefined, they apply to all clients. */
   readonly owners: readonly string[] | undefined;
 }
 
@@ -251,9 +256,11 @@ export type ListRequest =
 /**
  * A request from one broker to another.
  * - `describe` requests the sessions of connections on the receiver.
- * - `wills` returns `codes.busy` for each client id whose previous connection still has pending effects.
+ * - `wills` returns `codes.busy` for each client id whose previous connection's will or `offline` event is not
+ *   published yet.
  * - `retained` returns `codes.busy` if the receiver's retained messages for these slots are not stored yet.
- * - `receipts` returns `codes.busy` for each client id whose stored QoS 2 messages have not reached all their sinks.
+ * - `receipts` returns `codes.busy` for each client id whose stored QoS 2 messages have not reached all the streams,
+ *   rules and bridges that must store them.
  * - `offline` returns once the `offline` events that the receiver has published so far have arrived.
  */
 export type PeerRequest =

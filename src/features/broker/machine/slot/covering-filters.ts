@@ -33,6 +33,7 @@ function covers(wide: string, filter: string): boolean {
       const end = filter.indexOf('/', at);
       at = end < 0 ? filter.length : end;
     } else if (char === filter[at]) at += 1;
+    // `a/#` also covers `a` itself.
     else return at === filter.length && char === '/' && wide[index + 1] === '#';
   }
   return at === filter.length;

@@ -19,7 +19,8 @@ export function findTerms(session: Session, subscriptions: readonly Subscription
     seesRetain ||= one.retainAsPublished;
     if (one.id !== undefined) (ids ??= []).push(one.id);
   }
-  // Add the identifiers of matching QoS 0 subscriptions. The caller finds those only with the option `queueQos0`.
+  // Add the identifiers of matching QoS 0 subscriptions. `subscriptions` includes those only with the broker option
+  // `queueQos0`.
   for (const one of session.subscriptions.values()) {
     if (one.id === undefined || !matchesAtQos0(one, message) || subscriptions.includes(one)) continue;
     seesRetain ||= one.retainAsPublished;

@@ -56,6 +56,7 @@ export class SlotPacketUses {
    */
   open(clientId: string, connection: string): PacketUses | undefined {
     if (this.#journal.host.isStrict?.() !== true) return undefined;
+    // The id of the first connection identifies the session from then on.
     if (!this.#all.has(clientId)) this.#save(clientId, { session: connection, counts: [] });
     return this.#all.get(clientId);
   }

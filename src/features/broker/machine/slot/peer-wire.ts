@@ -92,6 +92,7 @@ type Counted = Omit<Extract<SlotResponse, { kind: 'opened' }>, 'kind'> & {
 const opened = { isPresent: flag, isStored: flag, subscriptions: list(subscriptionLayout) };
 const wireResponse = kinds<SlotResponse | Counted>({
   done: createDoneLayout(route),
+  // `uses` takes no bytes here. A response that has it is written as `counted`.
   opened: { ...opened, uses: { write: () => undefined, read: () => undefined } },
   page: { messages: list(bytes), next: optional(text) },
   slots: { slots: list(uint) },

@@ -113,9 +113,11 @@ export interface DeliveryTerms extends DeliveryOptions {
 /** One message for one session. */
 export interface DeliveryRecord extends ClientRef, DeliveryTerms {
   readonly messageId: string;
+  /** The position in the session's queue. */
   readonly place: number;
   /** 0 until the message is sent. */
   readonly packetId: number;
+  /** True once the client has sent PUBREC for a QoS 2 message. */
   readonly isReleased: boolean;
   /** Id of the connection on which `packetId` is valid. */
   readonly sentOn: string;
@@ -155,7 +157,7 @@ export interface ProgressRecord {
 export interface GapRecord {
   readonly nodes: readonly string[];
   readonly since: number;
-  /** Until this time, no client is informed that it has no session. */
+  /** Until this time, a client that wants to resume an unknown session must wait, and does not get a new one. */
   readonly waitsUntil: number;
   /** True if a message was lost because the buffer was full. */
   readonly isFull: boolean;
@@ -332,16 +334,17 @@ export function mergeRecords(key: string, sides: readonly RecordSide[], dropped?
 }
 
 /**
- * Handles the case that one side has published the will of an earlier connection, and has not seen the later one. The
- * later connection is then marked as lost too, so that its client reconnects and announces itself again. `values`
- * begins with the winning record.
+ * Handles the case that one side of a partition has published the will of a client's earlier connection, while the
+ * client has connected again on the other side. That will may have followed the client's announcement that it is
+ * online. So the later connection is marked as lost too, which makes the client reconnect and announce itself again.
+ * `values` begins with the winning record. Returns `undefined` if the case does not apply.
  */
 function findLostClient(values: readonly Uint8Array[]): Uint8Array | undefined {
   const [winner, ...others] = values.map((value) => decode(recordLayouts.client, value));
   if (winner?.state !== 'connected' || winner.will === undefined) return undefined;
   const lost = others.find((other) => other?.state === 'lost' && other.will === undefined);
-  // Marking it as lost must not make a stored session expire. It must last as long as the session on the other side,
-  // which still exists.
+  // Marking the connection as lost starts the expiry of its stored session. Skip that if the session would then end
+  // sooner than the one on the other side, which still exists.
   if (lost === undefined || (winner.isStored && (!lost.isStored || winner.expiryMs < lost.expiryMs))) return undefined;
   return encode(recordLayouts.client, {
     ...winner,

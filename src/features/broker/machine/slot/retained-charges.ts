@@ -10,6 +10,7 @@ import type { SlotUsage } from './slot-host.js';
  */
 export function findRetainer(payer: Payer | undefined, user: string | undefined): string | undefined {
   if (payer === undefined) return undefined;
+  // The quota may be that of a tenant, or of the login within it (`part`). The empty string stands for no user name.
   return payer.quotas.retainedBytesMax === undefined ? findRetainer(payer.part, user) : (user ?? '');
 }
 

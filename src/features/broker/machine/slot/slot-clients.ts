@@ -43,6 +43,7 @@ export class SlotClients {
   readonly all: Map<string, SlotClient> = new Map();
   readonly queues: SlotQueues;
   readonly subscriptions: SlotSubscriptions;
+  /** Counts how often sessions have reused their QoS 2 packet identifiers, so that resent messages are recognized. */
   readonly uses: SlotPacketUses;
   readonly #journal: SlotJournal;
   /** The connected clients of each node. */
@@ -85,9 +86,11 @@ export class SlotClients {
     });
     yield* this.queues.load(records, messages);
     yield* this.uses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
+    // The route tells the brokers which filters this slot needs messages for.
     if (!records.hasOnly(keyPrefixes.retained)) this.subscriptions.renewRoute();
     for (const { job } of journal.waitingJobs) {
       this.#checkWill(job);
+      // The time slice of the load is used up.
       if (records.isFull()) yield;
     }
   }
@@ -255,11 +258,13 @@ export class SlotClients {
     for (const { message, shared = '' } of session.takeShared(matches)) this.share(shared, message, session.clientId);
   }
 
+  /** Returns the reason code with which an `open` is refused, if any. */
   #findRefusal({ clientId, account, start, expiryMs }: OpenCommand): number | undefined {
     const { counters, limits, users } = this.#journal.host;
     const known = this.all.get(clientId);
     if (known !== undefined) this.#expire(known);
     const record = this.all.get(clientId)?.record;
+    // `again` registers a connection that the slot has forgotten. It must not take over a newer one.
     if (start === 'again') return record === undefined ? undefined : codes.takenOver;
     if (record === undefined || !hasSession(record)) {
       if (counters.sessions >= limits.sessionsMax) return codes.quota;
@@ -311,6 +316,7 @@ export class SlotClients {
     this.queues.attach(client);
   }
 
+  /** Publishes the will of a disconnected client and ends its session if they are due, and otherwise schedules that. */
   #expire(client: SlotClient): void {
     const { now, host } = this.#journal;
     const { state, leftAt, will, expiryMs, isStored } = client.record;
@@ -325,6 +331,7 @@ export class SlotClients {
     }
   }
 
+  /** Publishes a pending will, passes shared messages to other members, and deletes the subscriptions and the queue. */
   #clear(client: SlotClient): void {
     const { session } = client;
     this.#publishWill(client);
@@ -341,7 +348,9 @@ export class SlotClients {
     this.#update(client, { will: undefined });
     const plain = bytesToMessage(will.message, 0);
     if (plain === undefined) return;
+    // A retained will is charged to the quota of its user.
     const retainer = plain.retain ? findRetainer(client.holding?.payer, client.record.account) : undefined;
+    // Both sides of a partition may publish the will of a lost connection, so it gets an id for deduplication.
     const message: MessageFields = state === 'lost' ? withUserProperty(plain, 'will-id', connection.id) : plain;
     this.#journal.addJob({
       kind: 'publish',
@@ -352,6 +361,7 @@ export class SlotClients {
 
   #add(clientId: string, record: ClientRecord): SlotClient {
     const { users } = this.#journal.host;
+    // A holding is the account to which the session's memory is charged.
     const holding = users?.usage.open(
       new SessionPayer(users, record.account, findTenant(clientId)),
       record.isStored ? 'stored' : 'memory',
@@ -416,6 +426,7 @@ class SessionPayer implements Payer {
     return this.#users.payerOf(this.#account, this.#tenant).quotas;
   }
 
+  /** The login within a tenant, which may have its own quotas. */
   get part(): Payer | undefined {
     return this.#users.payerOf(this.#account, this.#tenant).part;
   }

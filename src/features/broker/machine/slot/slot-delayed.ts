@@ -57,6 +57,7 @@ interface DelayedRecord {
  */
 export class SlotDelayed {
   readonly #journal: SlotJournal;
+  /** The account to which the heap memory of the delayed messages is charged. */
   readonly #holding: Holding | undefined;
   readonly #charges: RetainedCharges;
   /** Sorted by key, so the first one is due first. */
@@ -93,8 +94,8 @@ export class SlotDelayed {
    * Stores the envelope of a command that may be a duplicate. Returns a reason code.
    *
    * If a duplicate's message is not stored here, it was either published or refused. The slot therefore records the
-   * last refusal of each source, and accepts a message again if it may have been refused: a duplicate is better than a
-   * loss.
+   * last refusal of each sender (`source`), and accepts a message again if it may have been refused: a duplicate is
+   * better than a loss.
    */
   addOnce(envelope: Envelope, { source, number }: Serial, isDuplicate: boolean): number {
     const journal = this.#journal;
@@ -137,6 +138,7 @@ export class SlotDelayed {
     for (let count = 0; count < tickMessagesMax && !journal.isBusy; count += 1) {
       const first = this.#records.findFirst('');
       if (first === undefined || keyToTime(first.key) > journal.now) return;
+      // `dueNowMs` holds messages back while this node's clock is far ahead of the others.
       if (keyToTime(first.key) > (journal.host.dueNowMs?.() ?? journal.now)) return;
       const { key, value } = first;
       this.#remove(key, value);

@@ -57,8 +57,8 @@ interface Gap {
 export class SlotGaps {
   state: GapState = 'closed';
   /**
-   * True if a merge has restored members of shared subscriptions. Publishers choose the member, so they must learn of
-   * them before their next confirmation.
+   * True if a merge has restored members of shared subscriptions. The publisher's node chooses the member, so all
+   * brokers must learn of them before the slot confirms another message.
    */
   hasReturnedMembers = false;
   readonly #journal: SlotJournal;
@@ -95,8 +95,8 @@ export class SlotGaps {
   }
 
   /**
-   * True if clients without a known session must wait. They are admitted if only seeds are missing, because this node
-   * could be the first of a new cluster.
+   * True if clients without a known session must wait. They are admitted if the only missing nodes are seed nodes that
+   * this node has never met, because it could be the first of a new cluster.
    */
   get holdsClients(): boolean {
     return this.state === 'waiting' && this.nodes.some((node) => node !== unknownSeeds);
@@ -116,6 +116,7 @@ export class SlotGaps {
       const bytes = messages.get(id);
       if (gap === undefined || bytes === undefined) journal.write(keyPrefixes.kept + key, undefined);
       else {
+        // Messages are reference-counted, and the buffer holds a reference.
         this.#clients.queues.restoreHold(id);
         this.#track(gap, { id, bytes }, record);
       }
@@ -182,11 +183,13 @@ export class SlotGaps {
     const backMs = Math.min(ageMs, ...presentMs);
     const mayMissReplicas = host.mayMissAllReplicas(presentMs.filter((ms) => ms < mergedMs).length);
     const isOver = backMs >= forgetMs || ageMs >= gapMsMax;
+    // The nodes never returned, so the buffered messages are lost. Report each one.
     if (isOver && backMs < mergedMs) for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired', '');
     if (isOver) this.#close();
     if (isOver || backMs >= mergedMs) this.state = 'closed';
     else if (mayMissReplicas && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
     else this.state = this.hasOverflowed ? 'full' : 'keeping';
+    // While it buffers, the slot must be sent every message, whatever its topic.
     this.#clients.subscriptions.setMatchAll(this.isBuffering);
   }
 
@@ -291,6 +294,7 @@ export class SlotGaps {
     if (plain.length > 0 && !queued.has(stored.id) && !served.some(matches)) {
       queues.deliver(session, message, stored, findTerms(session, plain, message));
     }
+    // A shared subscription gets the message once, so record each group that has received it.
     for (const member of matching) {
       const record = gap.kept.get(stored.id);
       if (member.group === undefined || record === undefined || record.groups.includes(member.text)) continue;
@@ -352,6 +356,7 @@ export class SlotGaps {
 interface Loading {
   /** The stored messages by their ids. */
   readonly messages: ReadonlyMap<string, Uint8Array>;
+  /** Counts steps of work, and returns true when the current time slice is used up. */
   readonly isFull: IsFull;
 }
 

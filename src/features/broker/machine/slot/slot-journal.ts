@@ -118,6 +118,7 @@ export class SlotJournal {
       const value = decode(layout, bytes);
       if (value === undefined) this.host.onUnreadable(`the record "${cutForLog(key)}" of slot ${this.slot}`, '');
       else visit(value, key.slice(1));
+      // `isFull` counts steps of work, and returns true when the current time slice is used up.
       if (records.isFull(recordSteps + key.length / 16)) yield;
     }
   }
@@ -205,8 +206,8 @@ export class SlotJournal {
   }
 
   /**
-   * True if a message has certainly expired. Its expiry comes from another node's clock, so the slot's stamps cannot
-   * narrow the uncertainty.
+   * True if a message has certainly expired. Its expiry comes from another node's clock and its start is unknown, so
+   * the full uncertainty applies, which `-Infinity` requests.
    */
   hasExpired({ expiresAt }: { readonly expiresAt?: number | undefined }): boolean {
     return expiresAt !== undefined && this.isOver(-Infinity, expiresAt);
@@ -276,6 +277,7 @@ export function changesToWrites(changes: SlotEffects['changes']): SlotChange[][]
   });
   if (allSize <= writeBytesMax) return [all];
   const writes: SlotChange[][] = [];
+  // Starting at `Infinity` makes the first change open the first write.
   let size = Number.POSITIVE_INFINITY;
   for (const change of all.toSorted(
     (left, right) => Number(belongsInLastWrite(left)) - Number(belongsInLastWrite(right)),
@@ -299,8 +301,9 @@ function belongsInLastWrite({ key, value }: SlotChange): boolean {
 }
 
 /**
- * The source under which `awaitWills` stores a wait. It is a progress record, because earlier releases know and remove
- * those, and a merge keeps the one of the later connection.
+ * Returns the name of the pseudo source under which `awaitWills` stores a wait, with the start time of the connection
+ * as its number. A progress record is used because earlier releases know and remove those, and because a merge keeps
+ * the higher number, which is that of the later connection.
  */
 function toWaitSource(willId: string): string {
   return `${willId} awaited`;
