@@ -57,9 +57,13 @@ import { CertifiedGossip } from './certified-gossip.js';
 import { advertisesOwnSocket, ownAddressCapability } from './watch-ended-members.js';
 import { labelCapability } from '../cluster/link/api.js';
 
-/** The parts of a running node, connected to each other. */
+/**
+ * The parts of a running node, connected to each other. A *link* is the connection to another node, and the *tables*
+ * hold the data that each node announces to the others over its links, such as its services and subscriptions.
+ */
 export interface RunningParts extends ClusterParts {
   readonly ports: NodePorts;
+  /** The wrapper that restricts gossip to nodes with a certificate. Set only with mutual TLS and no cluster key. */
   readonly certified: CertifiedGossip | undefined;
   readonly membership: NodeMembership;
   readonly tables: SharedTables;
@@ -85,6 +89,7 @@ export async function startParts(
 ): Promise<RunningParts> {
   const undo = new UndoStack();
   const { clock, random, logger, metrics } = environment;
+  // Connections that arrive before the links exist are held, and handed over once the links have started.
   const early = new EarlyConnections();
   let accept = (connection: Connection): void => early.hold(connection);
   try {
@@ -105,6 +110,7 @@ export async function startParts(
     const createEngine = (await options.loadEngine?.()) ?? createOwnEngine;
     const codec = createMsgpackCodec(options, environment.logger);
     const busCodec = chooseBusCodec(codec, options.bus);
+    // Rate-limits failed logins.
     const guesses = new GuessLimit(environment);
     const accounts = new LinkAccounts(options.access, usage);
     const linkParts = { membership, guesses, accounts, createEngine, codec: busCodec, ports };
@@ -149,10 +155,15 @@ export async function startParts(
 }
 
 /**
- * Stops the parts of a node in the order of docs/internals/node.md, Stopping: withdraw and wait until peers know it; refuse new work; finish
- * running work until `finishMs`; send the final sequence numbers; leave the membership; close. Every step has its own deadline, so a stalled
- * peer cannot block it. A step that fails is logged, the next steps still run, and the error is thrown at the end. Later calls of the program
- * fail with `reason`.
+ * Stops the parts of a node in this order (see docs/internals/node.md, Stopping):
+ *
+ * 1. Withdraw its services and subscriptions, and wait until the peers know that.
+ * 2. Refuse new work, and give running work `finishMs` to finish.
+ * 3. Send the final sequence numbers of the bus, so that peers can detect lost events.
+ * 4. Leave the membership, and close everything.
+ *
+ * Every step has its own deadline, so a stalled peer cannot block it. A step that fails is logged, the next steps still
+ * run, and the error is thrown at the end. Later calls of the application fail with `reason`.
  */
 export async function stopParts(
   parts: RunningParts,
@@ -214,6 +225,7 @@ function openTables(
   const registryTable = tables.open('registry');
   const placementTable = tables.open('placement');
   announceZone(placementTable, tags);
+  // Announce that this node does not take part in placement yet, which assigns replicated state to nodes.
   placementTable.set(nodeRow, nodeRowValue(false));
   return { streamTable, registryTable, placementTable, zoneOf: createZoneOf(membership, placementTable, tags) };
 }
@@ -232,6 +244,8 @@ function certifyGossip(
   { key, tls, insecure, host, nodes }: ResolvedCoreOptions,
   own: ConstructorParameters<typeof CertifiedGossip>[1],
 ): CertifiedGossip | undefined {
+  // Not needed with a key, with a static member list (`nodes`), which uses no gossip, or on loopback. Not possible
+  // without mutual TLS.
   if ((key ?? nodes) !== undefined || tls?.mutual !== true || insecure || isLoopbackHost(host)) return undefined;
   environment.logger.warn(
     'gossip has no key, so it can be read on the network, and forged with the address of a member: give key',
@@ -275,6 +289,8 @@ function createLinks(
       authenticate: options.authenticate,
       logIn: options.logIn,
       connectAccount: (account, end) => parts.accounts.connect(account, end),
+      // The protocol features that this node announces in its handshake, so that peers of other releases use only
+      // those.
       capabilities: [
         ...parts.codec.capabilities,
         ...capabilitiesOf(createEngine),

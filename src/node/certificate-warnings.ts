@@ -5,7 +5,8 @@ const remedy =
   'give it a valid certificate for its name from an authority in tls.ca, or stop it; until then brokers that start wait for it, and a backup fails';
 
 /**
- * Raises a warning for each member whose certificate this node rejects, until that member has a link, leaves or fails.
+ * Raises a health warning for each member whose certificate this node rejects. The warning is cleared when that member
+ * gets a link (a connection to this node), leaves or fails.
  */
 export function raiseCertificateWarnings(
   { links, membership }: Pick<ClusterParts, 'links' | 'membership'>,
@@ -16,6 +17,7 @@ export function raiseCertificateWarnings(
     open.get(name)?.();
     open.delete(name);
   };
+  // `links.faults` reports failed attempts to connect to other nodes.
   links.faults.reports.add(({ fault, node, fields }) => {
     if (fault !== 'tls-failed' && fault !== 'wrong-certificate') return;
     const status = membership.findMember(node)?.status;

@@ -11,8 +11,8 @@ import type { NodeEnvironment } from '../host/environment.js';
 import type { DatagramHandler, DatagramSocket } from '../io/transport/datagrams.js';
 
 /**
- * Name prefix under which a node connects to verify an address. A node has no links before it has joined, so it
- * connects as a guest with this prefix and its own address.
+ * Name prefix under which a node connects to verify an address. Before it has joined, a node has no links (connections
+ * between members), so it connects as a guest, a client that is not a member, with this prefix and its own address.
  */
 const visitorPrefix = `${guestNamePrefix}node-`;
 /** How long an address stays trusted without a link. */
@@ -49,7 +49,7 @@ export class CertifiedGossip implements DatagramSocket {
   readonly #ownAddresses = new BoundedMap<string, string>(addressesMax);
   /** For each address being verified, the callbacks that retry its queued datagrams. */
   readonly #held = new Map<string, (() => void)[]>();
-  /** Rate limits of the verifications of each address. */
+  /** Each address is verified at most once per second for incoming datagrams, and once per 200 ms for outgoing ones. */
   readonly #visited = { in: new KeyLimit(1000, addressesMax), out: new KeyLimit(200, addressesMax) };
 
   /** `own.address` is the address that other nodes use for this one. */
@@ -87,7 +87,8 @@ export class CertifiedGossip implements DatagramSocket {
     this.#socket.listen((from, bytes) => {
       if (this.#isTrusted(from)) return handle(from, bytes);
       const copy = bytes.slice();
-      // A node of an earlier release does not introduce itself, so verify its address from this side.
+      // A current node connects to declare its address before it sends. A node of an earlier release does not, so
+      // verify its address from this side.
       return this.#hold(from, 'in', () => (this.#isTrusted(from) ? handle(from, copy) : undefined));
     });
   }
@@ -98,7 +99,10 @@ export class CertifiedGossip implements DatagramSocket {
     return this.#visitor.stop();
   }
 
-  /** Updates the trusted addresses from an event of the node's own links. */
+  /**
+   * Updates the trusted addresses from an event of the node's own links. A member is trusted while its link is up, and
+   * for `trustMs` afterwards. A joining node that connects to verify this one is trusted for `trustMs`.
+   */
   onLink({ kind, link: { peer } }: LinkEvent): void {
     if (peer.role === 'peer') this.#trust(peer.address, kind === 'up' ? Infinity : trustMs);
     else if (

@@ -38,7 +38,7 @@ export interface RegistryGuestOptions extends Pick<GuestOptions, 'acceptedKeys' 
   readonly sessionMs: number;
 }
 
-/** Links of a guest to the voters. */
+/** The connections of a guest to the voters. */
 export class VoterLinks {
   readonly name: string;
   readonly clock: NodeEnvironment['clock'];
@@ -89,7 +89,7 @@ export async function connectRegistry({
   const environment = await createGuestEnvironment(options);
   const { clock, callClock = clock, logger } = environment;
   const links = new VoterLinks(environment, options.key, options.acceptedKeys);
-  // Keep the process alive even while it has no connection to any voter.
+  // A timer on `callClock` keeps the process alive, even while it has no connection to any voter.
   const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
   const first = await awaitStatus(links, address, timeoutMs);
   if (first instanceof ClusterError || first.voters.length === 0) {

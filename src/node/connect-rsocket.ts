@@ -64,6 +64,7 @@ export interface RsocketServer {
 export async function connectRsocket(options: RsocketServerOptions): Promise<RsocketServer> {
   checkServerOptions(options);
   const { address, timeoutMs = 2000, route = defaultRoute, metadata = 'composite' } = options;
+  // The client reuses the RPC layer of a node, set up as a guest (a non-member) whose only peer is the server.
   const environment = createNodeEnvironment({}, resolveNodeOptions({ name: 'guest' }, createOptionSources()));
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
   const self = { name: `guest-${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
@@ -74,6 +75,7 @@ export async function connectRsocket(options: RsocketServerOptions): Promise<Rso
   const link = links.linkRsocket(connection, isWebsocketUrl(address) ? connection.remote : address, codec.name);
   const context = new GuestContext(self, link.peer);
   const { membership, tables } = context;
+  // `headers` is the header encoding of ScaleCube, or `undefined` for standard RSocket metadata.
   const headers = { composite: undefined, scalecube: binaryHeaders, 'scalecube-json': jsonHeaders }[metadata];
   const routes = headers === undefined ? new ForeignRoutes(route) : createScalecubeRoutes(route, headers);
   const deps = {
@@ -169,6 +171,7 @@ class ConnectedServer implements RsocketServer {
         throw optionError(`the method ${method}`, 'ScaleCube services are called with call() or stream()', kind);
       }
     }
+    // A foreign server announces no services, so register the contract as served by it, under a fixed instance id.
     this.#parts.context.serves(contract, 'stock');
     return this.#parts.rpc.client(contract, options);
   }

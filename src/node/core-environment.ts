@@ -43,6 +43,7 @@ export function createCoreEnvironment(given: CoreNodeOptions, options: ResolvedC
   const resolver = new NodeResolver();
   return {
     clock,
+    // Unlike those of `clock`, its timers keep the process alive.
     callClock: holdProcess(clock),
     isTimeFake: wasDateFake,
     random: createNodeRandom(),
@@ -53,6 +54,7 @@ export function createCoreEnvironment(given: CoreNodeOptions, options: ResolvedC
     connections: createConnections({ clock, metrics, logger }, options),
     logger,
     metrics,
+    // Devices and other clients get their own transports, with smaller buffers and a shorter read budget.
     deviceConnections: new TcpConnections({
       clock,
       metrics,
@@ -72,6 +74,7 @@ export function createCoreEnvironment(given: CoreNodeOptions, options: ResolvedC
     }),
     hostTags: readHostTags(),
     listenExit,
+    // True for a worker of PM2 or `node:cluster` that scalebus did not start itself. Start errors then include advice.
     hasSiblings: () => isClusterWorker() && !isSupervised(),
     readHeap,
     readMemory,
@@ -84,6 +87,7 @@ export function createCoreEnvironment(given: CoreNodeOptions, options: ResolvedC
   };
 }
 
+/** Limits the total size of the send buffers of slow clients to a share of the heap limit. */
 function createUnreadBytes(log: LimitedLog, metrics: Metrics): UnreadBytes {
   const bytesMax = shareOfHeap('unreadBytes', readHeapLimit());
   return new UnreadBytes(bytesMax, (bytes) => {
@@ -115,6 +119,7 @@ function readHostTags(): Readonly<Record<string, string>> {
 
 function chooseMetrics(given: Metrics | undefined, logger: Logger): Metrics {
   if (given === undefined) return new ProcessMetrics();
+  // Metrics of the application cannot be read back, so `withFigures` keeps a copy of those that the console shows.
   return given instanceof ProcessMetrics ? given : withFigures(protectMetrics(given, logger));
 }
 

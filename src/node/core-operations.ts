@@ -11,8 +11,9 @@ import {
 import { defineFeature, type FeatureHost } from '../host/feature.js';
 
 /**
- * Serves the operations that `scalebus backup`, `drain`, `doctor` and `bench` call on every member. A node without
- * features responds that it stores nothing.
+ * Serves the operations that `scalebus backup`, `drain`, `doctor` and `bench` call on every member. This is the variant
+ * for a node of `scalebus/core`, which has no features: it reports that it stores nothing, and rejects the operations
+ * on the registry and on backups.
  */
 export const coreOperations = defineFeature({ name: 'core operations', onLinked: serve });
 
@@ -36,6 +37,10 @@ function serve(node: FeatureHost): void {
   node.clusterParts.rpc.register(operationsContract, handlers, { id: 'node' });
 }
 
+/**
+ * The state that `drain` and `doctor` read. `unsettled` lists the reasons why no node should stop yet, which here are
+ * only the parts that are still starting. `slots` counts the shards of replicated state, of which this node has none.
+ */
 function readCondition(node: FeatureHost): NodeCondition {
   const unsettled = findStarting(node);
   const wallMs = readMachineMs(node.parts.clock);

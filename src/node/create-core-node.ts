@@ -40,8 +40,8 @@ export function createCoreNode(options: CoreNodeOptions = {}): CoreNode {
   const resolved = resolveCoreOptions(given, createOptionSources());
   const environment = createCoreEnvironment(options, resolved);
   const hostTags = { ...environment.hostTags, [coreTag.name]: coreTag.value };
-  // A core node stores no secrets, but it needs the `secrets` feature: other nodes encrypt theirs only if every member
-  // announces the data key.
+  // A core node stores no secrets, but it needs the `secrets` feature: other nodes encrypt their secrets only once
+  // every member has announced that it has the key for that.
   return new AssembledCore(new NodeHost({ ...environment, hostTags }, resolved, [secrets, coreOperations]));
 }
 

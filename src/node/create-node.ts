@@ -45,6 +45,7 @@ class AssembledNode extends AssembledCore<ResolvedNodeOptions> implements Cluste
   readonly config: ClusterNode['config'];
 
   constructor(environment: NodeEnvironment, options: ResolvedNodeOptions) {
+    // The login callback needs the host, which needs the options, so the host is passed as a getter.
     const withLogins = withRsocketLogins(options, () => host);
     const host: NodeHost<ResolvedNodeOptions> = new NodeHost(environment, withLogins, [
       guestStreams,

@@ -2,7 +2,8 @@ import { readCallSites } from '../io/nodejs/read-call-sites.js';
 
 /**
  * Returns a promise that settles like `work`, and calls `onFound` with the names of the async functions that await it,
- * directly or indirectly.
+ * directly or indirectly. A stopping node uses this to detect a handler that awaits `stop()`, and must therefore not be
+ * waited for.
  *
  * This uses async stack traces, which V8 builds by following who awaits the promise of the running callback. Unlike an
  * AsyncLocalStorage, it therefore costs handlers nothing. The search ends at a promise with two waiters, and at an

@@ -26,7 +26,10 @@ const idleCheckMs = 100;
 const isRemote = ({ isLocal }: OpenStream): boolean => !isLocal;
 const isAny = (): boolean => true;
 
-/** The features that run application handlers; see `RunningFeature`. Neither promise rejects. */
+/**
+ * The node's built-in subsystems that run application handlers. `drain` stops their intake and waits for their
+ * handlers. `handOver` moves their work to other nodes. Neither promise rejects.
+ */
 interface DrainedFeatures {
   drain(): Promise<unknown>;
   handOver(drainMs: number): Promise<unknown>;
@@ -76,12 +79,15 @@ export class HandlerDrain {
     return this.#leftMs;
   }
 
-  /** See `FeatureHost.drained`. */
+  /** Aborted when the stop no longer waits for handlers. */
   get drained(): AbortSignal {
     return this.#drained.signal;
   }
 
-  /** See `FeatureHost.holdStop`. */
+  /**
+   * Called while the application holds a distributed lock, so that a stop waits for its release for up to one grace
+   * period. Returns the function that reports the release.
+   */
   hold(): Unlisten {
     const lock = { graceEndsAt: this.#clock.now() + this.#graceMs };
     if (this.#sources !== undefined) this.#lateLocks.add(lock);
@@ -130,8 +136,8 @@ export class HandlerDrain {
     const cancelTimer = every(clock, idleCheckMs, () => streams.endIdle(isRemote));
     try {
       await this.#spend(withdrawMsMax, (ms) => Promise.all([calls.withdraw(ms), events.withdraw(ms)]));
-      // Wait only for work that has already started, because this node's gateways and timers may keep its handlers busy
-      // indefinitely.
+      // Wait only for work that has already started, because the gateways and timers of this node may keep its handlers
+      // busy indefinitely. Open-ended (streaming) calls may never finish, so they are handled separately below.
       const early = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
       await this.#wait(() => !early.some(({ isLive }) => isLive) && !events.hasEarlierWork && this.#areOthersDone());
       await this.#await(drained);

@@ -25,6 +25,7 @@ export class TaggedMembers {
     const instances = new Map(this.#rpc.instances(guestContract.name).map((one) => [one.node, one]));
     return this.#membership.members().map((member) => {
       const instance = instances.get(member.name);
+      // The epoch identifies one run of a node, so the tags of an earlier run are not attributed to a restarted member.
       return instance?.epoch === member.epoch ? withTags(member, instance.tags) : member;
     });
   }

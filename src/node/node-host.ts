@@ -93,6 +93,11 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   #stopping: Promise<void> | undefined;
   #draining: Promise<void> | undefined;
 
+  /**
+   * These implement `FeatureHost`. `use` starts a feature on demand, `find` returns it only if it has started, `api`
+   * returns its public API, and `keep` creates a value once per node. `holdStop` makes a stop wait briefly for a held
+   * lock.
+   */
   readonly use: FeatureHost['use'] = (feature) => this.#featuresWith(feature).use(feature);
   readonly find: FeatureHost['find'] = (feature) => this.#features.find(feature);
   readonly api: FeatureHost['api'] = (feature) => this.#featuresWith(feature).api(feature);
@@ -219,11 +224,15 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     return this.#handlers.watchCaller(this.#stopping, this.#parts);
   }
 
+  /**
+   * Runs only the drain of a stop: the running handlers finish, and the node then serves only its own calls and events.
+   */
   async endHandlers(): Promise<void> {
     await this.#handlers.watchCaller(this.#drain(), this.#parts);
     await this.#handlers.settle();
   }
 
+  /** Stops the node on its own initiative. Later calls fail with `reason`. */
   stopFor(reason: string): void {
     const { logger } = this.environment;
     this.#endReason = reason;
@@ -262,6 +271,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       parts.membership.listenError((cause) => this.#stopReplaced(cause));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       raiseCertificateWarnings(parts, healthOf(this));
+      // Record refused logins in the audit log. `way` is the entry point, such as the console or RSocket.
       parts.guesses.listen(({ way, ...refused }) => {
         auditOf(this).record({ ...refused, action: 'login', subject: way === 'console' ? '' : way });
       });
@@ -312,6 +322,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     const steps = new StopSteps(logger);
     this.#meter?.stop();
     this.#meter = undefined;
+    // Features stop in stages, in this order.
     await this.#features.stop(['first', 'work', 'storage', 'last'], this.#withTimeout(steps));
     const parts = this.#parts;
     this.#parts = undefined;
@@ -360,6 +371,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   /** With `modules-first` this runs twice, because the last handlers may start further modules. */
   async #stopModules(): Promise<void> {
     const steps = this.#steps;
+    // First let the modules that have connected clients move them to other nodes.
     for (const evacuate of evacuationsOf(this)) {
       const moving = evacuate(0);
       if (moving !== undefined) await steps.step('clients', () => moving);

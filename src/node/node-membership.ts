@@ -27,8 +27,9 @@ export interface NodeMembership extends Membership {
   /** Calls the listener once, when another node has taken this node's name and this node must stop. */
   listenError(listener: (error: ClusterError) => void): Unlisten;
   /**
-   * Stops counting the process with this name and epoch against the quorum, because it has provably ended. Passing a
-   * running member could give both sides of a partition a quorum.
+   * Stops counting the process with this name and epoch (the number of its start) among the members of which a quorum
+   * needs a majority, because it has provably ended. Passing a running member could give both sides of a partition a
+   * quorum.
    */
   markEnded(nodeId: NodeId): void;
   /** Supplies the links, for probes that do not get through over UDP. */

@@ -1,8 +1,15 @@
 /**
- * The operations and commands that every node has, whatever its features. An operation declares one request with its
- * HTTP endpoint (`http`), its permission (`right`) and the built-in RPC method that it calls (`wire`). `answer` handles
- * the HTTP request, and `relay` calls the method for a command that is logged in to a console. Commands reach a node
- * through `guest`, a client that does not join the cluster.
+ * The operations and commands that every node has, whatever its features. An operation declares one request:
+ *
+ * - `http` is its endpoint in the console, and `answer` handles that HTTP request.
+ * - `right` is the permission that it needs.
+ * - `wire` is the built-in RPC method that it calls. `relay` calls that method for a command that is logged in to a
+ *   console.
+ * - `tenants` translates its input and output for the accounts of a tenant.
+ * - `audit` lists the input fields that the audit log records.
+ * - `commands` names the equivalent commands, and `differs` says how the endpoint differs from them.
+ *
+ * Commands reach a node through `guest`, a client that does not join the cluster.
  */
 import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
 import type { BusEvent } from '../cluster/bus/api.js';
@@ -416,7 +423,9 @@ async function* onlyReceived(
 function requireGroup(patterns: readonly string[], caller: PermissionHolder): void {
   caller.require('manage', 'cluster');
   for (const { text } of patterns.flatMap((pattern) => parsePattern(pattern))) {
-    // No permission names the segment `%`, so only a wildcard matches it, and only `**` matches both depths.
+    // Check the pattern by testing two sample topics, with its wildcards replaced by `%`. No permission names that
+    // segment, so only a wildcard permission can allow it. `**` is tested as one and as eight segments, and only a `**`
+    // permission allows both.
     for (const deep of ['%', '%/%/%/%/%/%/%/%']) {
       caller.require('subscribe', text.replaceAll('**', deep).replaceAll('*', '%'));
     }

@@ -49,7 +49,8 @@ export class StreamDrain {
     const activeAt = this.#clock.now();
     for (const stream of open) {
       const { itemCount, credit } = stream;
-      // A stream without credit is waiting for a slow reader, so it counts as active.
+      // A stream without credit (its reader has requested no more items) is waiting for a slow reader, so it counts as
+      // active.
       if (credit <= 0 || this.#seen.get(stream)?.itemCount !== itemCount) {
         this.#seen.set(stream, { itemCount, activeAt });
       }

@@ -30,7 +30,7 @@ export const subscribeOfTenant: TenantCall<GuestInterest, BusEvent> = {
   output: (event, tenant) => findOwnEvent(tenant, event),
 };
 
-/** The tags that a command uses to find a node that supports it. */
+/** The capability tags by which the command line finds a node that supports a command. Tenants may see only these. */
 const commandTags: ReadonlySet<string> = new Set([historyTag, variablesTag, gracesTag]);
 
 /**

@@ -31,11 +31,14 @@ export function advertisesOwnSocket(
     : given.host === local.host;
 }
 
-/** Gossip topic that announces an ended process, as its epoch, a space and its name. Earlier releases ignore it. */
+/**
+ * Gossip topic that announces an ended process, as its epoch (the number of its start), a space and its name. Earlier
+ * releases ignore it.
+ */
 const endedTopic = 'scalebus.ended';
 /**
- * Maximum number of peer addresses to remember. If an address is evicted, its previous member counts as lost even after
- * another member has taken its place.
+ * Maximum number of peer addresses to remember. If an address is evicted, a new node at that address is no longer
+ * recognized as proof that the previous one has ended.
  */
 const addressesMax = 1024;
 
@@ -79,10 +82,11 @@ export function watchEndedMembers(
     links.listenExit((peer) => {
       if (!canProveEnd(peer)) return;
       membership.markEnded(peer);
-      // The OS resets a connection that has unread bytes instead of closing it, so other members may not have the
-      // proof.
+      // A link reports the exit only if it was closed gracefully. The OS instead resets a connection that has unread
+      // bytes, so other members may not have this proof, and are told by gossip.
       announce(peer);
     }),
+    // A node without storage announces its own end when its process exits.
     openStorage === undefined ? listenExit?.(() => announce(links.self)) : undefined,
   ];
   return () => {
@@ -90,6 +94,10 @@ export function watchEndedMembers(
   };
 }
 
+/**
+ * Whether an exit or a replacement at the peer's address counts as its end: the address must be its own, not a proxy's,
+ * and it must have no data directory.
+ */
 function canProveEnd({ capabilities }: LinkPeer): boolean {
   return capabilities.has(ownAddressCapability) && !capabilities.has(dataDirectoryCapability);
 }

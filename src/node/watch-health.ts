@@ -29,6 +29,7 @@ export function watchHealth(host: FeatureHost): void {
   stopRequested.listen(exportCertificateMetrics(parts));
 }
 
+/** The other certificates of a chain or CA list, except expired ones, which evidently are not needed. */
 function listValidOthers({ name, others = [] }: Validity, nowMs: number): readonly Validity[] {
   const valid = others.filter(({ expiresMs }) => nowMs < expiresMs);
   return Array.from(valid, (other) => ({ ...other, name: `${other.name} in ${name}` }));
@@ -65,6 +66,9 @@ function checkCertificateFiles({ clock }: HostParts): readonly HealthFinding[] {
   }));
 }
 
+/**
+ * Exports the seconds until each certificate expires, and removes the gauges of certificates that are no longer used.
+ */
 function exportCertificateMetrics(parts: HostParts): Unlisten {
   const { clock, metrics } = parts;
   const gauge = healthMetrics.certificate;
@@ -86,6 +90,7 @@ function exportCertificateMetrics(parts: HostParts): Unlisten {
  */
 function checkDisk({ name, storage }: FeatureHost): readonly HealthFinding[] {
   const space = storage?.lastSpace?.();
+  // No finding while at least 20% or 8 GiB are free.
   if (space === undefined || space.freeBytes >= Math.min(space.totalBytes * 0.2, 8192 * mebibyte)) return [];
   const free = `${Math.floor(space.freeBytes / mebibyte)} of ${Math.floor(space.totalBytes / mebibyte)} MiB are free`;
   const about = {
@@ -94,6 +99,7 @@ function checkDisk({ name, storage }: FeatureHost): readonly HealthFinding[] {
   };
   const headroom = headroomOf(space);
   if (headroom.untilFullBytes < 0) return [{ ...about, kind: 'stopped', message: `It is full: ${free}.` }];
+  // File uploads are the first writes to be refused.
   if (spaceForFiles(headroom) < 0) return [{ ...about, kind: 'at-risk', message: `It is nearly full: ${free}.` }];
   return [{ ...about, kind: 'notice', message: `Only ${free}.` }];
 }

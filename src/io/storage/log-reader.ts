@@ -12,7 +12,7 @@ import type { GapBatch, LogBatch, LogReader } from './log.js';
 import { readWindow } from './read-window.js';
 import { seekIndexOf, type Segment, type SegmentFiles } from './segment-files.js';
 
-/** The view of a log that its readers use. */
+/** The view of a log that its readers use. The readable sequences run from `first` to just before `end`. */
 export interface ReadableLog {
   readonly first: number;
   readonly end: number;
@@ -20,6 +20,7 @@ export interface ReadableLog {
   readonly checksum: Checksum;
   /** Resolves when `end` has advanced or the log has been closed. */
   more(): Promise<void>;
+  /** Unregisters a reader that was closed. */
   forget(reader: SegmentLogReader): void;
 }
 
@@ -105,8 +106,11 @@ export class SegmentLogReader implements LogReader {
     const current = this.#current ?? (await this.#open());
     if (current === undefined) return [];
     const { walk, segment, file } = current;
+    // `limitOf` is the sequence after the last record that belongs to the segment.
     const limit = Math.min(this.#log.files.limitOf(segment), this.#log.end);
     walk.extend(limit);
+    // `walk.at` is the file offset of the next batch, and `walk.neededBytes` is the smallest window with which the walk
+    // can continue.
     let requestedBytes = Math.min(maxBytes, segment.bytes - walk.at);
     for (;;) {
       const base = walk.at;
@@ -142,10 +146,13 @@ export class SegmentLogReader implements LogReader {
       if (step === 'end') return true;
       if (step === 'more') return false;
       if (step === 'gap') {
+        // `walk.expected` is the sequence that the walk expects next. After a gap, it is the first one behind the
+        // corrupt bytes.
         if (walk.expected > this.#position) batches.push(this.#gapTo(walk.expected, 'damaged'));
         continue;
       }
       const { header, bodyAt } = walk;
+      // Remember the offset of this batch in the segment's sparse index, so that later seeks can start here.
       index.note(header.first, walk.at - header.totalBytes);
       const body = window.bytes.subarray(bodyAt, bodyAt + header.bodyBytes);
       const batch = readBatch(header, body, { from: this.#position, limit });
@@ -156,8 +163,9 @@ export class SegmentLogReader implements LogReader {
   }
 
   /**
-   * Handles the end of a walk. At the end of the log, the segment stays open. Otherwise it is closed, and an unreadable
-   * rest is reported as a gap.
+   * Handles the end of a walk. If the walk stopped before `limit`, the records in between are unreadable and are
+   * reported as a gap. The segment is closed, unless the reader has only caught up with the writer and more records
+   * will follow in it.
    */
   async #finish({ walk, segment }: OpenSegment, limit: number, batches: LogBatch[]): Promise<void> {
     if (walk.expected < limit) batches.push(this.#gapTo(limit, 'damaged'));
@@ -202,6 +210,7 @@ export class SegmentLogReader implements LogReader {
     const known = index.find(this.#position) ?? { sequence: segment.first, at: segmentStart };
     let from = { at: known.at, first: known.sequence };
     const walk = new SegmentWalk({ ...from, seed, life: 0, limit: this.#position }, this.#log.checksum);
+    // The file offset by which the requested batch has ended, as far as the index knows. It keeps the reads short.
     const end = index.findEnd(this.#position) ?? segment.bytes;
     while (walk.expected < this.#position) {
       const base = walk.at;

@@ -21,7 +21,9 @@ export interface LogScrubberDeps {
  * Interval between scrubs. It also delays the first one, because a node that has just started has read the whole log.
  */
 const scrubIntervalMs = 3_600_000;
+/** Delay before the next attempt after a scan or repair has failed. */
 const retryMs = 60_000;
+/** Replaces longer delays while files are missing and not yet restored. */
 const missingRetryMs = 5000;
 /** Delay between steps. Together with `stepBytes`, it limits reading to 1 MiB per second. */
 const stepMs = 250;
@@ -41,6 +43,7 @@ export class LogScrubber {
   /** How often missing files were detected, and how many of those detections have been repaired. */
   readonly #missing = { found: 0, repaired: 0 };
   #isStepping = false;
+  /** `undefined` only after `stop`. It stays set while a step runs, so it also shows whether the scrubber is active. */
   #cancelTimer: CancelTimer | undefined;
 
   constructor(deps: LogScrubberDeps) {
@@ -90,6 +93,7 @@ export class LogScrubber {
       this.#remaining = undefined;
       return scrubIntervalMs;
     } catch (cause) {
+      // After `stop`, an error is expected, because the log was closed during the step.
       const level = this.#cancelTimer === undefined ? 'debug' : 'error';
       logger[level](`${subject} could not be checked or repaired: check the disk`, { cause });
       return retryMs;

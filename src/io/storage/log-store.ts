@@ -44,7 +44,9 @@ export class LogStore implements Logs {
       if (found.loss !== undefined) this.#reportLoss(name, found.loss);
       const opened = isClean(found) ? found : await this.#recoverTail(name, found, options);
       // The start marker is a file that records where the log begins, so that the deletion of its oldest segments is
-      // noticed. Only logs that skip corruption need one. The others know from their snapshots where they must begin.
+      // noticed. `opened.note` is its stored content, and `opened.lostFrom` is the first sequence of segments that it
+      // shows to be missing. Only logs that skip corruption need a marker. The others know from their snapshots where
+      // they must begin.
       if (options.damage === 'skip') opened.files.useStartMarker(opened.note, opened.lostFrom);
       const parts = { name, shared: this.#context, segments: opened.files, options };
       const log = new SegmentLog(parts, opened, () => this.#logs.delete(name));
@@ -62,6 +64,7 @@ export class LogStore implements Logs {
     const names: string[] = [];
     for (const { name: directory } of await this.#context.files.list('logs')) {
       const name = logNameOf(directory);
+      // Logs whose name begins with `$` are internal to the storage.
       if (name !== undefined && !name.startsWith('$')) names.push(name);
     }
     return names.toSorted();
@@ -106,13 +109,15 @@ export class LogStore implements Logs {
     opened: OpenedLog,
     { priority, durability }: ResolvedLogOptions,
   ): Promise<OpenedLog> {
+    // `gate` limits how many syncs of all logs run concurrently.
     const { gate, checksum, newId, logger } = this.#context;
     const sync = (work: () => Promise<void>): Promise<void> => gate.run(priority, work);
     const requiresSync = durability === 'synced';
     if (!requiresSync) await syncEnd(opened, sync);
-    // Start a new segment even if there is nothing to copy: after a failed sync, the last generation may exist only in
-    // the page cache, and it must never be reused. `synced` is clamped, because the remaining batches may refer to a
-    // sync in a segment that has been deleted.
+    // `rewriteEnd` copies the records from `from` on to a new segment and syncs it. It runs even if there is nothing to
+    // copy: after a failed sync, the last generation may exist only in the page cache, and its number must never be
+    // reused. `opened.synced`, the sequence before which all records are known to be synced, may point into a deleted
+    // segment, so it is raised to the first existing one.
     const from = requiresSync ? Math.max(opened.synced, opened.files.all[0]?.first ?? 1) : opened.next;
     try {
       return await rewriteEnd(opened, { id: opened.id ?? newId(), from, checksum, sync });
@@ -165,6 +170,7 @@ export class LogStore implements Logs {
       logger.error('the space of the disk is not known', { cause });
     }
     for (const log of this.#logs.values()) {
+      // When disk space is low, logs that allow it also drop their oldest records.
       log?.retain(disk.level === 'short' || disk.level === 'full');
       void log?.maintain();
       if (disk.level !== 'full') log?.retry();
@@ -191,7 +197,10 @@ export class LogStore implements Logs {
   }
 }
 
-/** Whether the log has no segments or was closed cleanly. */
+/**
+ * Whether the log has no segments or was closed cleanly: all records are synced, and the last `segment` can be appended
+ * to.
+ */
 function isClean({ files, synced, next, segment }: OpenedLog): boolean {
   return files.all.length === 0 || (synced === next && segment !== undefined);
 }

@@ -9,6 +9,10 @@ import type { Durability } from './log.js';
 export class LogWaiters {
   readonly #writer: LogWriter;
   readonly #logDurability: Durability;
+  /**
+   * One queue per durability, created on first use. `#written` and `#synced` are used only by callers that request less
+   * or more than the log's own durability.
+   */
   #written: StoredWaiters | undefined;
   #stored: StoredWaiters | undefined;
   #synced: StoredWaiters | undefined;
@@ -23,6 +27,8 @@ export class LogWaiters {
     const writer = this.#writer;
     const { next } = writer;
     if (durability === 'written' && this.#logDurability === 'synced') {
+      // `writtenNext`, `syncedNext` and `storedNext` are the sequences before which all records have reached that
+      // durability.
       return writer.writtenNext >= next ? done : (this.#written ??= new StoredWaiters()).wait(next);
     }
     if (durability === 'synced' && this.#logDurability !== 'synced') {

@@ -56,9 +56,15 @@ export interface LogOptions {
   /** Limits beyond which the oldest records are deleted. @defaultValue nothing is deleted by itself */
   readonly retention?: LogRetention;
   /**
-   * How to handle corruption. `skip`: readers get a gap and continue. `cut`: like `skip`, but the log is truncated at
-   * corruption after which nothing was acknowledged; for records that depend on each other. `refuse`: like `cut`, and
-   * `open` reads everything and rejects with `damaged` if acknowledged records are missing. @defaultValue 'skip'
+   * How to handle corruption.
+   *
+   * - `skip`: readers get a gap and continue.
+   * - `cut`: like `skip`, but if no record after the corruption was acknowledged, the log is truncated there. Use it
+   *   for records that depend on each other.
+   * - `refuse`: like `cut`, but `open` also reads the whole log, and rejects with `damaged` if acknowledged records are
+   *   missing.
+   *
+   * @defaultValue 'skip'
    */
   readonly damage?: 'skip' | 'cut' | 'refuse';
   /**
@@ -66,9 +72,15 @@ export interface LogOptions {
    * an eighth of the smallest limit of bytes
    */
   readonly fileBytes?: number;
-  /** With `high`, syncs never wait for those of other logs. Reserved for the registry. @defaultValue 'normal' */
+  /**
+   * With `high`, syncs never wait for those of other logs. Reserved for the Raft log of the cluster's registry.
+   * @defaultValue 'normal'
+   */
   readonly priority?: 'high' | 'normal';
-  /** Called when `drop-oldest` deletes records that a hold or the limits would keep: those from `from` to before `next`. It must not throw. */
+  /**
+   * Called when `whenFull: 'drop-oldest'` deletes records that the retention limits or a hold (see `Log.hold`) would
+   * keep: those from `from` to before `next`. It must not throw.
+   */
   readonly onDropped?: (from: number, next: number) => void;
   /**
    * Called before `drop-oldest` deletes the records before `next` because the disk is nearly full. If it returns false,
@@ -86,19 +98,21 @@ export interface LogOptions {
 }
 
 /**
- * @internal The retention limits during a grace period, which is the time after a limit was lowered in which the
- * earlier limit still protects the data. Records within these limits stay on disk even when `first` moves past them.
- * They are then *hidden*, and are readable again after reopening. With `isReadable`, the log's own limits do not move
- * `first` past them either. With `allowsTrim`, `trim` still deletes records as long as none is hidden.
+ * @internal A grace period is the time after a retention limit was lowered in which the earlier limit still protects
+ * the data. These are the earlier limits. Records within them stay on disk even when `Log.first` moves past them. Such
+ * records are called *hidden*, and are readable again after reopening.
  */
 export interface LogGrace extends Pick<LogRetention, 'ageMs' | 'bytes' | 'records'> {
+  /** If true, the new, lower limits do not move `Log.first` past the protected records, so they stay readable. */
   readonly isReadable: boolean;
+  /** If true, `Log.trim` still deletes protected records, as long as no record is hidden. */
   readonly allowsTrim: boolean;
 }
 
 /**
  * Retention limits of a log. Only whole files are deleted, so slightly more than the limits stays on disk; reading
- * begins at `first`. Records that a hold needs are retained beyond `ageMs`, `bytes` and `records`, up to `bytesMax`.
+ * begins at `Log.first`. Records that a consumer has pinned with `Log.hold` are retained beyond `ageMs`, `bytes` and
+ * `records`, up to `bytesMax`.
  */
 export interface LogRetention {
   /** Age above which records are deleted, in milliseconds. */
@@ -129,8 +143,8 @@ export interface Log {
   /** Sequence of the oldest record that can be read; equals `end` when there is none. */
   readonly first: number;
   /**
-   * @internal Oldest retained sequence, including hidden records. A log that a program implements has no grace period
-   * and omits this member, so use `firstRetainedOf`.
+   * @internal Oldest sequence on disk, including hidden records (see `LogGrace`). Custom implementations of `Log` have
+   * no grace period and omit this member, so read it with `firstRetainedOf`.
    */
   readonly keptFrom?: number;
   /** @internal The result of `findGrace` when the log last applied its limits or was opened. */
@@ -179,8 +193,8 @@ export interface Log {
    */
   read(from: number): LogReader;
   /**
-   * @internal Like `read`, but includes hidden records. A log that a program implements omits this member, so use the
-   * function `readKept`.
+   * @internal Like `read`, but includes hidden records (see `LogGrace`). Custom implementations of `Log` omit this
+   * member, so call it through the function `readKept`.
    */
   readKept?(from: number): LogReader;
   /** Approximate size on disk of the records from a sequence on. It is 0 only if there are none. */

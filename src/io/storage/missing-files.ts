@@ -78,6 +78,7 @@ export class MissingFiles {
     const fields = { log: name, files: missing.length, from: oldest.first };
     shared.logger.error('files of a log were deleted or replaced: find out what does that', fields);
     try {
+      // Placeholder files record the loss on disk, so that the records still count as corrupt after a restart.
       await segments.createPlaceholders(missing);
     } finally {
       this.listeners.tell(undefined);
@@ -96,6 +97,10 @@ export class MissingFiles {
     });
   }
 
+  /**
+   * Chooses the segments whose headers this check reads: the last one, and the next few older ones in round-robin
+   * order.
+   */
   #chooseDue(segments: readonly Segment[]): readonly Segment[] {
     const older = segments.slice(0, -1);
     const from = this.#headerCursor < older.length ? this.#headerCursor : 0;

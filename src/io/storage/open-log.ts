@@ -24,8 +24,8 @@ export interface OpenedLog {
   readonly term: number;
   readonly timeMs: number;
   /**
-   * True if some records were copied from another log and carry its timestamps. Not set if the log has a closing mark,
-   * whose time is from this node's clock.
+   * True if some records were copied from another log and carry its timestamps. Not set if the log ends with a closing
+   * mark (the entry that a clean close appends), whose time is from this node's clock.
    */
   readonly hasOrigins?: boolean;
   /** The latest stored timestamp that came from this node's own clock. Set together with `hasOrigins`. */
@@ -70,12 +70,15 @@ export async function openLog(location: LogLocation, policy: CorruptionPolicy): 
     const segment = readSegmentName(name, bytes);
     if (segment !== undefined) segments.push(segment);
     else if (name.endsWith(draftSuffix) && !isStartMarker(name)) {
+      // A draft is a segment under a temporary name. One that was never renamed did not take effect.
       await location.files.remove(`${location.folder}/${name}`);
     }
   }
   const found = await findEnds(location, new SegmentFiles(location, arrangeSegments(segments)), policy);
   const note = new StartMarker(location, entries);
   const oldest = found.files.all[0]?.first ?? 0;
+  // Where the log should begin. Only the policy `skip` uses the start marker; `Infinity` means that nothing is
+  // expected. If the oldest segment begins later, segments were deleted externally.
   const noted = policy === 'skip' ? Math.max(note.first ?? Infinity, found.first) : Infinity;
   const lostFrom = noted < oldest ? noted : undefined;
   return { ...found, note, lostFrom, first: lostFrom ?? Math.max(found.first, oldest) };
@@ -92,6 +95,7 @@ async function findEnds(location: LogLocation, files: SegmentFiles, policy: Corr
   const closing = head.kind === 'good' && policy !== 'refuse' ? await findClosing(location, files, last) : undefined;
   if (closing !== undefined) {
     const segment = await resume(files, last, closing.next);
+    // Tell the writer that the file already ends with a closing mark, so that it does not append a second one.
     segment?.takeMark(0);
     return { ...closing, files, segment, ...(await identify(files, closing)), synced: closing.next, loss: undefined };
   }
@@ -102,8 +106,9 @@ async function findEnds(location: LogLocation, files: SegmentFiles, policy: Corr
   const isWhole = end.lostBytes === 0 && corrupt === undefined;
   const segment = end.canContinue ? await resume(files, last, end.next) : undefined;
   const { id, first, life } = await identify(files, end);
-  // If batches are unreadable, the generation jumps by 1000: they may have had later generations, and their records may
-  // have been forwarded.
+  // If batches are unreadable, the generation jumps by 1000. Those batches may have had higher generations than any
+  // readable one, and other nodes may have received them, so reusing such a number would make new records look like
+  // duplicates.
   const loss = end.lostBytes === 0 ? undefined : { from: end.next, bytes: end.lostBytes };
   return { ...end, files, segment, id, first, life: isWhole ? life : life + 1000, loss };
 }

@@ -6,13 +6,16 @@ import type { LogGrace, LogHold, LogRetention } from './log.js';
 import type { Segment, SegmentFiles } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 
-/** Minimum age at which a segment is rolled, however small `ageMs` is. */
+/** Minimum age at which a segment is rolled (writing continues in a new file), however small `ageMs` is. */
 const fileMsMin = 5000;
-/** Segment count from which a log no longer rolls by age, because small files would pile up behind a hold. */
+/**
+ * Segment count from which a log no longer rolls by age, because small files would pile up while a reader prevents
+ * their deletion.
+ */
 const agedFilesMax = 32;
 /**
- * Replaces `agedFilesMax` while records are hidden by a grace period, whose files must not prevent later records from
- * expiring.
+ * Replaces `agedFilesMax` while a grace period (see `RetentionManager`) keeps expired segments on disk. Otherwise those
+ * files would stop the rolling, and later records could not expire.
  */
 const graceFilesMax = 1024;
 
@@ -93,6 +96,8 @@ export class RetentionManager {
   /** Discards the records before this sequence, except those that a hold needs. */
   trim(before: number): void {
     const grace = this.#log.options.findGrace?.();
+    // During a grace period, trimmed records are only hidden, unless the period allows trimming and nothing is hidden
+    // yet.
     const deletes = grace === undefined || (grace.allowsTrim && this.#firstRetained === this.#first);
     this.#moveTo(Math.min(before, this.heldFrom), deletes ? Infinity : this.#firstRetained);
   }
@@ -115,6 +120,8 @@ export class RetentionManager {
     if (this.#files.all.length >= (this.#firstRetained < this.#first ? graceFilesMax : agedFilesMax)) return false;
     // Until the header has been read, use the newest record's time: the file is at least that old.
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
+    // If the segment seems much newer than its newest record, the clock has jumped back. Its age is then meaningless,
+    // so it is rolled now.
     const hasGoneBack = newestMs > 0 && createdMs - newestMs > lagMsMax;
     if (!hasGoneBack && this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
     if (newestMs > 0) (this.#endedMs ??= new WeakMap()).set(last, newestMs);
@@ -128,6 +135,7 @@ export class RetentionManager {
   retain(next: number, isSpaceShort: boolean, newestMs: number): void {
     const limits = this.#retention;
     const segments = this.#files.all;
+    // The wall time minus its uncertainty, so that a clock that is ahead does not expire records early.
     const nowMs = cautiousMs(this.#log.shared.clock);
     const state = {
       segments: segments.map((segment, index) => this.#describeSegment(segment, segments[index + 1], newestMs)),
@@ -138,9 +146,12 @@ export class RetentionManager {
     };
     const grace = this.#log.options.findGrace?.();
     this.#grace = grace;
+    // `graceFrom` is the oldest sequence that the earlier limit still protects. `from` becomes the new first readable
+    // sequence.
     const graceFrom = grace === undefined ? Infinity : retainedFrom(grace, { ...state, first: this.#firstRetained });
     let from = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
-    // Clamp, because a hold may point before the first record.
+    // Records from `neededFrom` on are still within the limits or held, so deleting them is reported as a loss. It is
+    // clamped, because a hold may point before the first record.
     const neededFrom = Math.max(this.#first, Math.min(from, state.heldFrom));
     // Drop one segment at a time. The next poll of the disk shows whether more must go.
     const second = segments[1]?.first ?? from;
@@ -178,8 +189,10 @@ export class RetentionManager {
   }
 
   /**
-   * Whether the last segment is durable enough to be the only one. With an age limit, even a slow log often has all its
-   * records in a new file, so that file must be synced regardless of the log's durability.
+   * Whether the last segment is durable enough that all older ones may be deleted. `lacksSync` means that its file has
+   * not been synced yet. Without an age limit, it is enough that it has a stored record. With one, even a log with
+   * little traffic often has all its records in a new file, so that file must be synced regardless of the log's
+   * durability.
    */
   #isLastFileSafe(): boolean {
     const last = this.#files.all.at(-1);

@@ -57,7 +57,7 @@ export interface LogDirectory {
  *   superseded files are deleted after that, so a crash leaves either the old or the new state.
  * - Deletions run one at a time, oldest first, each followed by a directory sync. A power failure therefore leaves no
  *   hole in the log.
- * - The start marker, if there is one, is advanced before retention deletes a file.
+ * - The start marker (see `useStartMarker`), if there is one, is advanced before retention deletes a file.
  */
 export class SegmentFiles {
   readonly folder: string;
@@ -144,7 +144,8 @@ export class SegmentFiles {
    */
   useStartMarker(marker: StartMarker, lostFrom: number | undefined): void {
     if (lostFrom !== undefined) {
-      // Stand in for them with generation 0, which no real file has.
+      // Add an entry without a file for the missing segments, so that their records are read as a gap. It has
+      // generation 0, which no real file has.
       this.#segments.unshift(toSegment({ name: segmentName(lostFrom, 0), first: lostFrom, life: 0, bytes: 0 }));
     }
     this.#startMarker = marker;
@@ -211,6 +212,9 @@ export class SegmentFiles {
   /** Returns the given segments that still belong to the log, but whose files are missing or have shrunk. */
   async findAbsent(segments: readonly Segment[]): Promise<readonly Segment[]> {
     if (segments.length === 0) return segments;
+    // A file that does not exist has the size -1, so it is below any minimum. Drafts and segments already marked as
+    // missing have the minimum 0: they only need to exist. The minimums are taken before the listing, because a segment
+    // may grow meanwhile.
     const minSizes = segments.map(({ bytes, isMissing, isDraft }) => (isMissing || isDraft ? 0 : bytes));
     const sizes = new Map((await this.#files.list(this.folder)).map(({ name, bytes }) => [name, bytes]));
     const sizeOf = (name: string): number => Math.max(sizes.get(name) ?? -1, sizes.get(name + draftSuffix) ?? -1);
@@ -233,7 +237,9 @@ export class SegmentFiles {
       const seed = head.kind === 'good' ? head.seed : undefined;
       segment.seed ??= seed;
       if (segment.seed !== seed) return this.has(segment);
-      // Compare both handles, because some file systems report every file as removed, or cannot report it at all.
+      // The header matches, but the file may still be a copy. It is one if the write handle's file is unlinked while
+      // the file under the segment's name is not. Both are checked, because some file systems report every file as
+      // unlinked, or cannot report it at all.
       const [written, named] = await Promise.allSettled([this.#isUnlinked(segment.name), file.isRemoved()]);
       const isLost = written.status === 'fulfilled' && written.value;
       return isLost && named.status === 'fulfilled' && !named.value && this.has(segment);
@@ -272,6 +278,7 @@ export class SegmentFiles {
       await file.close();
     }
     await this.syncNames();
+    // Retention may have dropped the segment while its placeholder was being written.
     if (!this.has(segment)) this.#remove(segment.name);
   }
 

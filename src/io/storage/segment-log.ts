@@ -84,14 +84,17 @@ export class SegmentLog implements Log, ReadableLog {
     this.#waiters = new LogWaiters(this.#writer, durability);
     this.#retention = new RetentionManager(log, opened.first, this.#writer);
     log.segments.onAbsent = () => this.checkFiles();
-    // Roll an old last segment, or a new record would retain its old records for another `ageMs`. Delete nothing yet,
-    // because holds are created after opening.
+    // If the last segment is old, continue in a new file. Only whole files expire, so a new record in the old file
+    // would keep its old records for another `ageMs`. Delete nothing yet, because callers create their holds only after
+    // opening.
     if (this.#retention.shouldRollByAge(next, timeMs)) this.endFile();
   }
 
   get #missing(): MissingFiles {
     const writer = this.#writer;
     this.#lazyMissing ??= new MissingFiles(this.#log, {
+      // A file must exist if it has stored records, or if it is being written under its final name (`replaces` marks a
+      // temporary one).
       mustExist: ({ name, first }) => first < this.end || (writer.segment?.name === name && !writer.segment.replaces),
       abandon: ({ name }) => {
         if (writer.segment?.name === name) writer.abandon(this.#disk);
@@ -149,6 +152,10 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#retention.first;
   }
 
+  /**
+   * Oldest sequence on disk. It is below `first` only during a grace period, in which records that a lowered retention
+   * limit has expired are hidden instead of deleted.
+   */
   get keptFrom(): number {
     return this.#retention.keptFrom;
   }
@@ -209,6 +216,8 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     const promise = this.#waiters.wait(durability);
     if (timing === 'turn') this.#tick?.noteWait();
+    // Make sure that the wait ends soon: schedule the sync that it needs, or write the records that were held for the
+    // tick.
     if (this.#waiters.needsSync || (timing === 'turn' && this.#writer.isHolding)) this.#beginTurn();
     return promise;
   }
@@ -239,6 +248,7 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   async findTime(wallMs: number): Promise<number> {
+    // Start at the last segment that was created no later than `wallMs`, and scan from there.
     let from = this.first;
     for (const segment of this.files.all) {
       const head = await this.files.head(segment);
@@ -252,6 +262,7 @@ export class SegmentLog implements Log, ReadableLog {
           if (batch.kind === 'records' && batch.timeMs >= wallMs) return batch.first;
         }
       }
+      // No stored record is new enough, so search those that still wait for the disk.
       return this.#writer.findWaiting(wallMs);
     } finally {
       reader.close();
@@ -279,6 +290,7 @@ export class SegmentLog implements Log, ReadableLog {
   clean(from: number, isNeeded: RecordFilter): Promise<CleanedRecords | undefined> {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     assert(this.#cleaning === undefined, 'one call of clean() at a time');
+    // Nothing may be deleted during a grace period.
     if (this.#log.options.findGrace?.() !== undefined) return Promise.resolve(undefined);
     const cleaner = new LogCleaner(this.#log, {
       isClosing: () => this.#closing !== undefined,
@@ -295,6 +307,7 @@ export class SegmentLog implements Log, ReadableLog {
   async cutEnd(from: number): Promise<void> {
     this.#checkOpen();
     assert(this.#writer.isIdle, 'no record on its way while the end of a log is cut');
+    // A position beyond the end discards all records, and the log continues there.
     const isAhead = from > this.next;
     const segment = await cutLog(this.#idleState(), from, this.#log);
     this.#writer.restart(segment);
@@ -338,6 +351,7 @@ export class SegmentLog implements Log, ReadableLog {
       this.#writer.requestSync(this.#disk);
       return;
     }
+    // Append the closing mark.
     await markEnd(this.#idleState(), this.#log);
     if (this.#writer.isIdle && this.files.isOpen(segment.name)) await this.files.close(segment.name);
   }
@@ -362,6 +376,7 @@ export class SegmentLog implements Log, ReadableLog {
   #checkOpen(): void {
     if (this.#closing !== undefined) throw stoppedError(this.name);
     const { shared, options } = this.#log;
+    // The last free space is reserved for high-priority logs, and for records that will free space.
     if (shared.disk.isFull && options.priority === 'normal' && options.usesReserve?.() !== true) {
       throw shared.disk.fullError();
     }
@@ -374,7 +389,8 @@ export class SegmentLog implements Log, ReadableLog {
     if (timing === 'turn' || this.#isTurnScheduled || !writer.mayHold) return this.#beginTurn();
     const { clock } = this.#log.shared;
     if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).tryDefer()) return this.#beginTurn();
-    // Existing waiters must not share a promise with this held record.
+    // Callers that already wait must not share a promise with this held record, or they would be delayed until the
+    // tick.
     if (!writer.isHolding) this.#waiters.endTurn();
     this.#wasUsed = true;
     writer.hold();

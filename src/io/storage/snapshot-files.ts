@@ -27,6 +27,7 @@ export interface DirectoryPause {
  */
 export class SnapshotFiles implements Files {
   readonly #files: Files;
+  /** Set during a pause, and resolved when it ends. */
   #paused: Promise<void> | undefined;
   #changing = 0;
   #onIdle: (() => void) | undefined;
@@ -52,6 +53,8 @@ export class SnapshotFiles implements Files {
       this.#paused = undefined;
       release?.();
     };
+    // `paused` is in the race so that `files` also settles if the caller resumes before the running changes have
+    // finished.
     return { files: Promise.race([idle, paused]).then(() => this.#openAll()), resume };
   }
 
@@ -107,8 +110,10 @@ export class SnapshotFiles implements Files {
     }
   }
 
+  /** Opens the manifest and every file of every log. If one fails to open, the others are closed again. */
   async #openAll(): Promise<readonly SnapshotFile[]> {
     const files = this.#files;
+    // A listing reports directories with the size 0.
     const directories = (await files.list('logs')).filter(({ bytes }) => bytes === 0).map(({ name }) => `logs/${name}`);
     const segments = await Promise.all(
       directories.map(async (directory) =>

@@ -9,8 +9,9 @@ export interface StartMarkerDeps {
 }
 
 /**
- * Whether a file name is that of a start marker. The name ends in `.new` like a temporary file, so a release that does
- * not maintain the marker deletes it. Otherwise that release's retention would later be mistaken for data loss.
+ * Whether a file name is that of a start marker. The name ends in `.new` on purpose: an older release, which does not
+ * maintain the marker, takes it for a temporary file and deletes it. If the marker stayed, the segments that the older
+ * release deletes by retention would later be reported as lost.
  */
 export function isStartMarker(name: string): boolean {
   return /^\d{16}\.first\.new$/.test(name);
@@ -59,6 +60,7 @@ export class StartMarker {
     const { first: old } = this;
     const others = this.#marked.filter((one) => one !== first);
     if (first !== undefined && first !== old) {
+      // Record the new marker before the file exists, so that the cleanup after an error deletes it too.
       this.#marked = [...others, first];
       if (old === undefined) {
         // Sync first: the marker must not survive a power failure unless the segment that it names does.

@@ -7,13 +7,18 @@
  */
 export interface StateStore {
   /**
-   * Optional. A positive number once an opening has found that stored changes may be missing: any key may be absent,
-   * have an older value, or reappear after its deletion. An incomplete end counts too, although a power failure can
-   * leave one without losing synced data. The id persists across restarts and changes with each new finding, so a
-   * reader can store it to remember that it has checked its keys.
+   * Optional. Identifies the latest corruption that was found while opening the store; `undefined` if there never was
+   * any. After corruption, any key may be absent, have an older value, or reappear after its deletion.
+   *
+   * An incomplete last write counts as corruption too, although a power failure can leave one without losing synced
+   * data. The id is positive, persists across restarts, and changes whenever new corruption is found. A user of the
+   * store can save it to remember that it has already checked its keys.
    */
   readonly damageId?: number | undefined;
-  /** Optional. Describes what this opening found to be definitely missing. An incomplete end alone does not count. */
+  /**
+   * Optional. Describes the records that were definitely missing when the store was opened this time. An incomplete
+   * last write alone does not count.
+   */
   readonly loss?: string | undefined;
   /** Optional. The bytes of its keys and values, and the limit above which it refuses to grow. */
   readonly size?: { readonly bytes: number; readonly bytesMax: number };
@@ -25,10 +30,13 @@ export interface StateStore {
    * Applies changes to any tables, in order and atomically: after a crash, either all of them are present or none. They
    * are readable immediately.
    *
+   * `limit` selects the checks:
+   * - `checked`: the changes are rejected if they grow a store that has reached `size.bytesMax`.
+   * - `exempt`: a full store accepts them. The caller MUST limit their size itself, such as by checking `size`.
+   * - `reserve`: like `exempt`, and they are also accepted when the disk is nearly full.
+   *
    * Throws, and changes nothing: `too-large` above 16 MiB in total, or if a full store would grow; `overloaded` while
-   * too much is queued for the disk (see `ready`); `disk-full`; `disk-failed`. A full store still accepts `exempt`
-   * changes, which their writer MUST limit itself, such as by checking `size`. `reserve` changes are also accepted when
-   * the disk is nearly full.
+   * too much is queued for the disk (see `ready`); `disk-full`; `disk-failed`.
    * @defaultValue 'checked'
    */
   write(changes: readonly StateChange[], limit?: 'checked' | 'exempt' | 'reserve'): void;

@@ -23,7 +23,8 @@ export function readCertificates(tls: Certificates): Promise<Certificates> {
 
 /**
  * Calls `use` with the certificates, now and after each change of their files. Resolves with a getter for the last
- * successful result. The node monitors their expiry until `files` is stopped.
+ * successful result of `use`. Until `files` is stopped, the certificates are also registered with the node, which warns
+ * before they expire.
  */
 export async function watchCertificates<T>(
   files: WatchedFiles,
@@ -75,6 +76,10 @@ export class WatchedTls {
   }
 }
 
+/**
+ * Replaces each file path in `tls` with the file's content, and validates the result. `contents` is in the order of
+ * `listTlsFiles`.
+ */
 function toCertificates(tls: Certificates, contents: readonly string[]): Certificates {
   // Reject empty files too: with an empty `ca`, Node.js would trust all public CAs.
   if (!contents.every(isPem)) throw new TypeError('expected PEM text, which begins with -----BEGIN');

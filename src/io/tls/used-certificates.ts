@@ -58,10 +58,12 @@ export function listCertificateFailures(clock: Clock): readonly string[] {
 }
 
 /**
- * Reads the validity periods of PEM strings. `given` has their paths, if they come from files.
+ * Reads the validity periods of the `cert` and `ca` PEM strings. `given` has the original options, whose file paths are
+ * used as names.
  *
- * A chain expires with its leaf or the leaf's issuer, because clients can do without a cross-signed root. A CA list
- * expires with its last certificate, because it contains old ones during a rotation.
+ * A chain (`cert`) expires when its first or second certificate does, that is the leaf or its issuer. Later ones, such
+ * as a cross-signed root, are ignored because clients can do without them. A CA list (`ca`) expires with the
+ * certificate that lasts longest, because it also contains old ones during a rotation.
  */
 export function readValidities(pems: Certificates, given: Certificates = {}): readonly Validity[] {
   return (['cert', 'ca'] as const).flatMap((field) => {

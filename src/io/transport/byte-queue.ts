@@ -3,6 +3,7 @@ import { must } from '../../base/assert.js';
 /** A FIFO queue of bytes. It holds references to the pushed arrays, and one read can span several of them. */
 export class ByteQueue {
   #chunks: Uint8Array[] = [];
+  /** Index of the first chunk with unread bytes. `#offset` is the read position in that chunk. */
   #head = 0;
   #offset = 0;
   #length = 0;

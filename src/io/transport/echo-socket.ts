@@ -3,8 +3,9 @@ import { ClusterError } from '../../base/errors.js';
 import type { DatagramHandler, DatagramSocket } from './datagrams.js';
 
 /**
- * Wraps the gossip socket. It echoes one datagram whose content was announced over a link, so that `scalebus doctor`
- * can check that UDP works in both directions.
+ * Wraps a node's gossip socket, so that `scalebus doctor` can check that UDP works in both directions. The doctor first
+ * sends 16 bytes over TCP, which are passed to `expect`, and then the same bytes as a datagram. The socket sends that
+ * one datagram back, and passes all others to the listener.
  */
 export class EchoSocket implements DatagramSocket {
   readonly local: Address;

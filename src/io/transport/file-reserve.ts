@@ -30,6 +30,10 @@ export function keepFileReserve(server: Server, users: PortUsers, refused: (file
   });
 }
 
+/**
+ * Number of descriptors that must stay free. It is smaller for operators, so they can still connect after clients are
+ * refused.
+ */
 function reserveOf(filesMax: number, users: PortUsers): number {
   const files = Math.min(1024, filesMax / 4);
   return users === 'clients' ? files : files * 0.75;

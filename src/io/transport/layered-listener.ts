@@ -43,6 +43,7 @@ export interface LayeredListenerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  /** Limits the total size of the send buffers of all clients, which fill up when clients do not read. */
   readonly unread?: UnreadBytes | undefined;
   readonly layers: readonly Layer[];
   /** Timeout for all handshakes of a connection together. */
@@ -62,6 +63,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   /** Number of connections that were refused in a handshake or timed out. */
   failed = 0;
   readonly #options: LayeredListenerOptions;
+  /** Limits the time that all connections together spend reading in one event loop turn. */
   readonly #reading: ReadTimeSlice;
   readonly #log: LimitedLog;
   readonly #pending = new Map<Socket, UnauthenticatedConnection>();
@@ -78,6 +80,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
     const { clock, logger, metrics } = this.#options;
     const server = createServer({ noDelay: true }, (socket) => {
+      // Spreads the handling of many simultaneous disconnects over several event loop turns.
       throttleEnd(socket, clock);
       const remote = remoteOf(socket);
       // A connection that is already reset, such as an HAProxy health check, has no address. No layer could check it or
@@ -101,6 +104,8 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       socket.destroy();
     };
     const drop = (why: UnauthenticatedDropReason): void => refuse(reasons[why]);
+    // Counts the socket against the handshake limits under the address `from`, replacing an earlier count. Drops it and
+    // returns false if there is no room.
     const admit = (from: string): boolean => {
       this.#settle(socket);
       const before = socket.bytesRead;
@@ -113,6 +118,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       else this.#pending.set(socket, admission);
       return admission !== undefined;
     };
+    // Runs the layer at `index`. After the last layer, the connection is accepted.
     const enter = (index: number, incoming: IncomingStream): void => {
       const layer = this.#options.layers[index];
       if (layer === undefined) this.#settle(socket);
@@ -152,6 +158,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       reset: () => void stream.destroy(),
     });
     stream.on('data', (chunk: Buffer) => {
+      // `take` returns false when the connection cannot process more for now. It resumes the stream later.
       if (!connection.take(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))) stream.pause();
     });
     stream.resume();

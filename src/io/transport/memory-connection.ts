@@ -8,6 +8,7 @@ import type { NetworkConditions } from './network-conditions.js';
 export interface Fabric {
   readonly clock: Clock;
   readonly conditions: NetworkConditions | undefined;
+  /** Time that a connection waits for the peer after `end`, before it is destroyed. */
   readonly lingerMs: number;
   /**
    * The buffer in which all bytes are delivered. Code that retains a reference sees them change, as with the buffer of
@@ -324,6 +325,7 @@ export class MemoryConnection implements Connection {
     this.#fabric.clock.afterTurn(() => this.#arriveAt(this.#ends.host, run));
   }
 
+  /** Calls `run` when the host can process it. The simulated conditions may have paused the host. */
   #arriveAt(host: string, run: () => void): void {
     const { conditions } = this.#fabric;
     if (conditions === undefined) run();

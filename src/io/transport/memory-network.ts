@@ -166,6 +166,7 @@ class Host implements MemoryHost, Datagrams, Connections {
     return server;
   }
 
+  /** Simulates the TCP handshake: one packet to the peer, and its response. A path is a Unix socket on this host. */
   dial(to: Address, options: DialOptions): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const { clock, conditions } = this.#fabric;
@@ -180,6 +181,7 @@ class Host implements MemoryHost, Datagrams, Connections {
       const cancelTimeout = clock.setTimer(after(clock.now(), options.timeoutMs), () =>
         this.#atHost(this.name, () => settle(() => reject(dialError(to, 'silent')))),
       );
+      // With `silence`, the request is lost and the dial times out.
       const fate = conditions?.dialFate(this.name, peerHost) ?? 'open';
       if (fate === 'silence') return;
       const respond = (run: () => void): void =>
@@ -226,6 +228,7 @@ class Host implements MemoryHost, Datagrams, Connections {
   #connect(to: Address, peerHost: string, fate: string): MemoryConnection | undefined {
     const other = this.#hostTable.find(peerHost);
     const server = other?.findServer(to.host.startsWith('/') ? to.host : String(to.port));
+    // A middlebox accepts the connection but forwards nothing, so this side gets no peer.
     if (fate === 'swallow') return this.#newConnection(peerHost, targetToText(to));
     if (fate === 'refuse' || other === undefined || server === undefined) return undefined;
     const own = this.#newConnection(peerHost, targetToText(to));
@@ -247,6 +250,7 @@ class Host implements MemoryHost, Datagrams, Connections {
     return connection;
   }
 
+  /** Calls `run` when the host can process it. The simulated conditions may have paused the host. */
   #atHost(host: string, run: () => void): void {
     const { conditions } = this.#fabric;
     if (conditions === undefined) run();

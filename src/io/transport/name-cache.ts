@@ -12,12 +12,14 @@ const freshMs = 2000;
 const retryMs = 500;
 /** Longest time that a datagram waits for a lookup. A lookup cannot be cancelled, so a later result is still used. */
 const deadlineMs = 2000;
+/** Time for which a name must keep failing before a warning is logged. */
 const warnAfterMs = 10_000;
 /**
  * Maximum number of concurrent lookups. They share a small thread pool, and lookups for new connections must not queue
  * behind those for a whole cluster.
  */
 const runningMax = 4;
+/** Limits of the cached names, and of the waiters and addresses of each name. */
 const namesMax = 4096;
 const waitersMax = 8;
 const addressesMax = 4;
@@ -66,6 +68,8 @@ export class NameCache {
     const entry = this.#entries.get(name) ?? this.#add(name);
     if (entry === undefined) return [];
     if (this.#deps.clock.now() >= entry.staleAt) {
+      // Start a lookup if none is pending. One that is pending but has no waiters is past its deadline, and counts as
+      // another failure.
       if (entry.cancelDeadline === undefined) this.#request(entry);
       else if (entry.waiters === undefined) this.#failed(entry, 'no answer');
     }
@@ -91,6 +95,7 @@ export class NameCache {
     this.#queue.length = 0;
   }
 
+  /** Adds an entry. A full cache evicts one without a pending lookup, and returns `undefined` if there is none. */
   #add(name: string): Entry | undefined {
     if (this.#entries.size >= namesMax) {
       const idle = [...this.#entries.values()].find((entry) => entry.cancelDeadline === undefined);

@@ -1,4 +1,7 @@
-/** The result of an attempt to connect. `swallow`: a middlebox accepts the connection, but forwards no bytes. */
+/**
+ * The result of an attempt to connect. `open`: it proceeds normally. `refuse`: the host rejects it. `silence`: there is
+ * no response, so it times out. `swallow`: a middlebox accepts the connection, but forwards no bytes.
+ */
 export type DialFate = 'open' | 'refuse' | 'silence' | 'swallow';
 
 /** The kind of traffic that arrives at a host. A busy host may drop datagrams, but queues the bytes of a stream. */

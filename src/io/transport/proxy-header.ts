@@ -18,7 +18,12 @@ export function readProxyHeader(bytes: Uint8Array): ProxyHeader | 'incomplete' |
 
 const textSignature = textToBytes('PROXY ');
 const binarySignature = textToBytes('\r\n\r\n\0\r\nQUIT\n');
+/** Maximum length of a version 1 line, according to the specification. */
 const textBytesMax = 107;
+/**
+ * Size of the fixed part of a version 2 header: signature (12 bytes), version and command, family and protocol, and the
+ * length of the rest (2 bytes).
+ */
 const fixedBytes = 16;
 /** Maximum size of a version 2 header. The protocol allows 64 KiB, but load balancers send a few hundred bytes. */
 const binaryBytesMax = 4096;
@@ -54,6 +59,7 @@ function readBinary(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
   if (bytes.length < length) return 'incomplete';
   // Families 1 and 2 are IPv4 and IPv6. With protocol 0 (unspecified), the addresses are ignored.
   if (command === 0x20 || protocol === 0 || (family !== 1 && family !== 2)) return { length, remote: undefined };
+  // The source and destination addresses come first, followed by the two ports.
   const portAt = fixedBytes + (family === 1 ? 8 : 32);
   if (length < portAt + 4) return 'malformed';
   const host =

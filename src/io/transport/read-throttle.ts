@@ -52,7 +52,9 @@ export class ReadThrottle {
   /** Called when a connection has read bytes that cannot be processed in this turn. */
   onWaiting(): void {
     this.#waitingReads.spend(1);
+    // Stop the connections at the moment at which this turn's budget of deferred reads is used up.
     if (this.#waitingReads.left !== 0 || this.#started.size === 0) return;
+    // If connections are stopped already, the running restart loop picks up the new ones too.
     if (this.#stopped.size === 0) this.#slices.add(this.#startAll());
     for (const stream of this.#started) {
       const { _handle: handle } = stream;
@@ -62,6 +64,7 @@ export class ReadThrottle {
     this.#started.clear();
   }
 
+  /** Restarts the stopped connections. Each `yield` waits for the next event loop turn. */
   *#startAll(): Sliced<void> {
     let count = 0;
     for (const stream of this.#stopped) {

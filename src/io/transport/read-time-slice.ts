@@ -16,12 +16,13 @@ export class ReadTimeSlice {
   readonly #clock: Clock;
   readonly #sliceMs: number;
   /**
-   * Reads within this time after `#begunAt` belong to the same slice, even in a later turn, so that calls in quick
-   * succession need no `afterTurn` each. It is 0 for the short slices of clients.
+   * Reads within this time after `#begunAt` belong to the same slice, even in a later turn. That saves scheduling an
+   * end-of-turn callback for each of many calls in quick succession. It is 0 if the slice is shorter than
+   * `readingMsMax`, the slice of connections between nodes; client connections use such short slices.
    */
   readonly #graceMs: number;
   #waiting: (() => void)[] = [];
-  /** True from the first read of a turn that is beyond `#graceMs`, until the end of that turn. */
+  /** True while a callback is scheduled that ends the slice and runs the queued reads. */
   #isTurn = false;
   /** True once the current slice has used up its time. */
   #isSpent = false;
@@ -53,6 +54,8 @@ export class ReadTimeSlice {
   /** Accounts for a delivery, and returns whether the connection may deliver more in this turn. */
   mayReadMore(): boolean {
     const now = this.#clock.now();
+    // The delivery began within the grace time and ended after it. Its slice keeps the earlier start, so that the
+    // delivery is counted.
     if (!this.#isTurn && !this.#isInGrace(now)) this.#beginTurn(this.#begunAt);
     this.#isSpent ||= now - this.#begunAt >= this.#sliceMs;
     return !this.#isSpent;

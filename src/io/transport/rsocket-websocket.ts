@@ -70,6 +70,7 @@ class FrameMessages implements Connection {
     const all = this.#incomplete.view();
     const reader = new ByteReader(all);
     let sent = 0;
+    // Send each complete frame. `reader.ok` becomes false at the first incomplete one, which stays buffered.
     for (let frame = reader.bytes(reader.u24()); reader.ok; frame = reader.bytes(reader.u24())) {
       this.#send(frame.slice());
       sent = reader.offset;

@@ -24,7 +24,10 @@ export interface SocketConnectionDeps {
   /** A write up to this length first tries to bypass the socket's stream. MUST NOT be set with TLS. */
   readonly atOnceBytesMax?: number;
   readonly countBytes?: () => number;
-  /** Shared limit for bytes that slow readers have not read yet. Set only for client connections. */
+  /**
+   * Limits the total size of the send buffers of all clients, which fill up when clients do not read. Set only for
+   * client connections.
+   */
   readonly unread?: UnreadBytes | undefined;
   /** Closes the socket with a reset, if this kind of socket has one. */
   readonly reset: () => void;
@@ -60,7 +63,10 @@ export class SocketConnection implements InnerConnection {
   /** Received bytes that have not been delivered yet. */
   readonly #received = new ByteQueue();
   readonly #unread: UnreadBytes | undefined;
-  /** Accounts for this connection's unsent bytes in `#unread`. Created when the first write has to be buffered. */
+  /**
+   * Reports this connection's unsent bytes to `#unread`, which destroys the connections with the most when the total is
+   * too large. Created on first use.
+   */
   #reader: SlowReader | undefined;
   /** The part of the buffered bytes that belongs to shared packets, which `#reader` counts separately. */
   #sharedBytes = 0;
@@ -114,8 +120,9 @@ export class SocketConnection implements InnerConnection {
   }
 
   /**
-   * Writes the remaining bytes through the stream. A large packet is counted as shared: a broker passes the same one to
-   * all subscribers, and without TLS nothing copies it.
+   * Writes the bytes that the direct write left over through the stream. A large packet is counted as *shared*: a
+   * broker passes the same array to all subscribers, and without TLS nothing copies it, so its memory counts only once
+   * toward the limit.
    */
   #writeRest(bytes: Uint8Array, taken: number): void {
     const rest = taken === 0 ? bytes : bytes.subarray(taken);
@@ -184,6 +191,7 @@ export class SocketConnection implements InnerConnection {
     if (this.#state !== 'open') return;
     this.#state = 'ending';
     this.wasClosedByPeer = isConnected(this.#socket);
+    // Keep Node.js from ending this side by itself.
     this.#socket.allowHalfOpen = true;
     this.#reading.runSoon(() => this.#endSocket());
   }
@@ -217,6 +225,7 @@ export class SocketConnection implements InnerConnection {
       const isTaken = this.#reading.mayRead();
       if (isTaken) this.#handlers.onBytes(bytes);
       else this.#received.push(bytes.slice());
+      // Keep reading, unless the handler has called `readLater`.
       if (isTaken && this.#reading.mayReadMore()) return !this.#readsLater || this.#delayReading();
       // The time slice is used up, so this connection queues for a later turn.
       this.#isReadingStopped = true;

@@ -12,6 +12,7 @@ import { bindError, findSystemCode, targetToText } from './transport-errors.js';
 /** The counter and the log for the errors of a listening server. */
 export interface ListenFailures {
   readonly counter: Counter;
+  /** Logs repeated warnings with a rate limit. */
   readonly faults: WarningLog;
 }
 

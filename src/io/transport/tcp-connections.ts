@@ -94,7 +94,8 @@ export class TcpConnections implements Connections {
       return accept(this.#wrap(socket, reader, remote, this.#unread));
     };
     const clock = this.#clock;
-    // Call `afterTurn` twice, because the clock drains its queue twice at the end of each turn.
+    // `next` must run only after the event loop has polled for connections again. One `afterTurn` is not enough: a
+    // callback that is queued at the end of a turn can still run in that turn.
     const turns = { now: () => clock.now(), next: (run: () => void) => clock.afterTurn(() => clock.afterTurn(run)) };
     const take = this.#isForClients ? batchAccepts(turns, open) : open;
     // Paused, so that nothing is read before `adopt` has moved the handle.

@@ -30,6 +30,7 @@ export function throttleEnd(socket: Socket, clock: Clock): void {
 function createThrottle(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
   return {
     push(this: Socket, chunk: unknown, encoding?: BufferEncoding): boolean {
+      // A `null` chunk is the EOF. It passes immediately only while this turn's budget lasts.
       if (chunk !== null || budget.take(1)) return findInherited(this).push.call(this, chunk, encoding);
       endedSockets.add(this);
       deferClose(budget, this, undefined);
@@ -38,8 +39,8 @@ function createThrottle(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
     destroy(this: Socket, ...given: [error?: Error]): Socket {
       const [error] = given;
       const syscall = readField(error, 'syscall');
-      // The owner only wrote because it has not seen the deferred EOF yet. Destroy without the error, which would make
-      // the owner drop the bytes received before the EOF.
+      // The peer has closed, but its EOF is still deferred, so the user of the socket kept writing and the write
+      // failed. Destroy the socket without the error, which would make the user drop the bytes received before the EOF.
       if (syscall === 'write' && endedSockets.has(this)) return findInherited(this).destroy.call(this);
       if (syscall !== 'read' || budget.take(1)) return findInherited(this).destroy.apply(this, given);
       deferClose(budget, this, error);

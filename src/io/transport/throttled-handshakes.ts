@@ -34,6 +34,7 @@ export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemot
     reading.delete(socket);
     setReading(socket, false);
   };
+  // Resumes a paused socket, and moves its address to the end of the round-robin order.
   const release = (socket: unknown): void => {
     const source = sources.get(socket);
     const sockets = waiting.get(source);
@@ -53,6 +54,7 @@ export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemot
   };
   const rotate = (): void => {
     cancel = undefined;
+    // Pause as many of the sockets being read as there are waiting ones, oldest first.
     for (const socket of [...reading].slice(0, sources.size - reading.size)) hold(socket);
     fill();
   };
@@ -70,6 +72,7 @@ export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemot
     fill();
   });
   server.prependListener('secureConnection', (secure: Socket) => {
+    // `_parent` is the TCP socket under the TLS socket, which the `connection` event has registered.
     leave(readField(secure, '_parent'));
     throttleEnd(secure, clock);
   });

@@ -43,6 +43,12 @@ class ParserFeed {
   readonly #reads: ReadThrottle;
   readonly #openMax: number;
   readonly #parse: (bytes: Buffer) => void;
+  /**
+   * - `reading`: bytes are parsed as they arrive.
+   * - `waitsForTurn`: the parsing budget is used up, and the connection is queued for a later turn.
+   * - `hasTurn`: that turn has come, and the next chunk is already paid for.
+   * - `waitsForAnswer`: too many requests are pending, so parsing waits for a response to finish.
+   */
   #state: 'reading' | 'waitsForTurn' | 'hasTurn' | 'waitsForAnswer' = 'reading';
   /** Number of requests whose response has not finished. */
   #open = 0;
@@ -77,6 +83,7 @@ class ParserFeed {
       if (length === 0) return stream.pause().unshift(rest);
       this.#parse(rest.subarray(0, length));
       rest = rest.subarray(length);
+      // Node.js removes the parser from the socket when a request upgrades it, for example to a WebSocket.
       const isUpgraded = readField(stream, 'parser') === null;
       if (isUpgraded) this.#leave();
       if (isUpgraded || stream.isPaused()) return rest.length > 0 ? stream.unshift(rest) : undefined;
@@ -134,6 +141,7 @@ function findChunk(bytes: Buffer): { readonly length: number; readonly lines: nu
   for (let lines = 1; lines <= linesPerChunk; lines += 1) {
     const end = bytes.indexOf(lineFeed, length);
     if (end < 0) return { length: bytes.length, lines };
+    // An empty line: at most a CR precedes the LF.
     if (end - length <= 1) return { length: end + 1, lines };
     length = end + 1;
   }

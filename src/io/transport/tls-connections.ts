@@ -66,7 +66,10 @@ export interface TlsConnectionsOptions extends ConnectTls {
   readonly awake?: AwakeLoop | undefined;
 }
 
-/** Maximum number of concurrent incoming handshakes: enough for all members and guests of a node. */
+/**
+ * Maximum number of concurrent incoming handshakes: enough for all cluster members and all guests (processes that
+ * connect to a node without joining the cluster).
+ */
 const handshakesMax = 2048;
 
 /**
@@ -165,6 +168,7 @@ export class TlsConnections implements Connections {
       timeoutMs: options.timeoutMs,
       event: 'connect',
       open: () => connectTcp({ host: to.host, port: to.port, noDelay: true }),
+      // Ignore errors of the TCP socket, which would otherwise be unhandled. The TLS socket reports them.
       wrap: (socket) => socket.on('error', () => undefined),
     });
     return awaitDial({
@@ -238,8 +242,8 @@ export class TlsConnections implements Connections {
 }
 
 /**
- * Creates a dialer for servers outside the cluster. Unlike links, it accepts TLS 1.2, because many such servers support
- * nothing newer.
+ * Creates a dialer for servers outside the cluster. Unlike connections between nodes, it accepts TLS 1.2, because many
+ * such servers support nothing newer.
  */
 export function createTlsDialer(clock: Clock, tls: ConnectTls): Pick<Connections, 'dial'> {
   return new TlsConnections({ ...tls, clock, minVersion: DEFAULT_MIN_VERSION });

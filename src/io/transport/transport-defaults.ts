@@ -11,8 +11,8 @@ export const lingerDefaultMs = 5000;
 export const receiveBufferBytes: number = 256 * 1024;
 
 /**
- * Time budget for reading in one event loop turn. A burst of 8,192 responses takes at least 6 ms, and a twelfth longer
- * if it is interrupted in the middle.
+ * Time budget for reading in one event loop turn. It is large enough for a burst of 8,192 responses, which takes at
+ * least 6 ms to read, and about 8% longer if it is split over two turns.
  */
 export const readingMsMax: number = 25;
 

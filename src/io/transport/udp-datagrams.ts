@@ -120,6 +120,7 @@ class UdpSocket implements DatagramSocket {
     const bound = socket.address().address;
     this.#isIPv6 = isIPv6(bound);
     this.#clock = clock;
+    // An IPv6 socket reaches IPv4 addresses only if it is bound to the wildcard `::`.
     const canReach = (host: string): boolean => (isIPv4(host) ? !this.#isIPv6 || bound === '::' : this.#isIPv6);
     this.#names = resolver && new NameCache({ clock, logger, resolver, canReach });
     socket.on('error', (cause) => this.#onFailed(cause));
@@ -154,6 +155,7 @@ class UdpSocket implements DatagramSocket {
       if (found.length === 0) this.#failures.counter.add();
       sendTo(found.filter((host) => !known.includes(host)));
     });
+    // No address is cached and no lookup can be waited for, so the datagram is dropped.
     if (known.length === 0 && !isWaiting) this.#failures.counter.add();
   }
 
@@ -172,10 +174,12 @@ class UdpSocket implements DatagramSocket {
     return recent === undefined ? hosts : [recent];
   }
 
+  /** An IPv6 socket must address an IPv4 host by its IPv4-mapped form. */
   #toOwnFamily(host: string): string {
     return this.#isIPv6 && isIPv4(host) ? `${mappedPrefix}${host}` : host;
   }
 
+  /** Whether `address`, which may have a host name, currently resolves to the sender `origin`. */
   leadsTo(address: string, origin: string): boolean {
     const [target, sender] = [this.#target(address), this.#target(origin)];
     if (target === undefined || target.port !== sender?.port) return false;
@@ -241,6 +245,7 @@ class UdpSocket implements DatagramSocket {
     return target;
   }
 
+  /** Returns `undefined` for an address that is invalid or that this socket cannot send to. */
   #parseTarget(to: string): Target | undefined {
     const address = findAddress(to);
     if (address === undefined || address.port === 0) return undefined;

@@ -154,10 +154,12 @@ export class UnauthenticatedLimit {
   makeSpace(remote: string): boolean {
     const name = remoteToSource(remote);
     const own = this.#sources.get(name);
+    // Evict from an address with the most connections. If the new connection's own address is among them, evict from
+    // that.
     const [largest] =
       (own?.all.size ?? 0) < this.#largestSize ? (this.#sourcesBySize.get(this.#largestSize) ?? []) : [own];
-    // An address evicts only its own silent connections, or no login would finish when a whole fleet connects
-    // simultaneously.
+    // A connection never evicts an active one of its own address, only a silent one. Otherwise no login would finish
+    // when a whole fleet behind one address connects simultaneously.
     const [oldest] = largest === own ? [] : (largest?.all ?? []);
     const found = (largest && this.#findSilent(largest)) ?? oldest;
     if (found === undefined) this.#report(name, 'full');
@@ -201,6 +203,7 @@ export class UnauthenticatedLimit {
     this.#join(entry, isSilent);
   }
 
+  /** Returns the oldest connection that has sent nothing. Polled byte counts may be stale, so each is read again. */
   #findSilent({ silent }: Source): Entry | undefined {
     for (const entry of silent) {
       if ((entry.newcomer.countBytes?.() ?? 0) === 0) return entry;

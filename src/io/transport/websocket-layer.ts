@@ -58,6 +58,7 @@ export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOption
       found?.exit.pass({ ...found.arrival, stream: toStream(socket) });
     });
   });
+  // The HTTP server listens on no port. It only parses the upgrade requests of the streams that are handed to it here.
   return (arrival, exit) => {
     waiting.set(arrival.stream, { arrival, exit });
     http.emit('connection', arrival.stream);

@@ -19,15 +19,17 @@ const packetsPerClockCheck = 8;
 /** After producing this many bytes of messages, senders are paused until those messages are written. */
 const producedBytesMax = 16 * 1024 * 1024;
 /**
- * Above this many produced bytes, the write queue is flushed regardless of the time budget. Applications and other
- * nodes are never paused, and the limits for slow clients do not count this queue.
+ * Above this many produced bytes, the write queue is flushed regardless of the time budget. This bounds its memory:
+ * messages from the application and from other nodes cannot be paused, and the limits for slow clients do not count
+ * this queue.
  */
 const waitingBytesMax = 64 * 1024 * 1024;
 /** Minimum size for tracking a chunk as shared. A smaller chunk counts once for each of its clients. */
 const sharedBytesMin = 1024;
 
 /**
- * Returns the node's single `WriteTimeSlice`. One message can go to MQTT clients, browsers and edges, so they share it.
+ * Returns the node's single `WriteTimeSlice`. One message can go to MQTT clients, browsers and remote edge nodes, so
+ * they all share one time budget.
  */
 export const findWriteTimeSlice: (clock: Clock) => WriteTimeSlice = perClock((clock) => new WriteTimeSlice(clock));
 
@@ -117,8 +119,9 @@ export class WriteTimeSlice {
   }
 
   /**
-   * Counts time spent on packets that had been queued. When a batch is stored, all its senders resume in the same turn,
-   * outside the time budget of any read.
+   * Counts time spent on a backlog: packets that were read earlier and had to wait, for example for a disk write. When
+   * that write completes, all their senders continue in the same turn, and `mustWait` does not measure that time.
+   * Senders are paused once it adds up to `producingMsMax`.
    */
   countBacklog(durationMs: number): void {
     this.#backlogMs += durationMs;
@@ -128,8 +131,8 @@ export class WriteTimeSlice {
   }
 
   /**
-   * Handles a message that was queued outside its connection, either now or when senders are resumed. Settles like
-   * `work`, which MUST NOT throw.
+   * Runs `work`, which handles a message of a backlog, and counts its time. While senders are paused, it waits until
+   * they are resumed. Settles like `work`, which MUST NOT throw.
    */
   runBacklog<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
     if (this.#isBehind) return new Promise((resolve) => this.readLater(() => resolve(this.runBacklog(work))));
@@ -162,6 +165,9 @@ export class WriteTimeSlice {
     });
   }
 
+  /**
+   * Resumes the first paused sender. It is queued like a write, and returns true to be called again for the next one.
+   */
   readonly #resumeSender = (): boolean => {
     const [read] = this.#senders;
     if (read === undefined || this.#isBehind) return false;
@@ -207,6 +213,7 @@ export class WriteTimeSlice {
   #runFirst(): void {
     for (const write of this.#waiting) {
       do {
+        // Stop when the time is used up, unless the queue holds too much memory.
         if (this.#spentMs >= writingMsMax && this.#producedBytes - this.#repeatedBytes <= waitingBytesMax) return;
       } while (this.#run(write));
       this.#waiting.delete(write);

@@ -1,13 +1,17 @@
 import pc from 'picocolors';
 import type { ExplainedGroup, ExplainedNode, ExplainedSubscription, Explanation } from '../../cluster/bus/explain.js';
 
-/** Formats who gets an event, with one line for each subscription, node, group and responder. */
+/**
+ * Formats the output of `scalebus explain`: who gets an event, with one line for each subscription, node, group and
+ * responder.
+ */
 export function explanationToLines(explained: Explanation): string[] {
   const { topic, node, subscriptions, nodes, groups, responders } = explained;
   const lines = [
     ...subscriptions.map((one) => subscriptionToLine(node, one)),
     ...nodes.map(nodeToLine),
     ...groups.map(groupToLine),
+    // `plain` is the number of the node's responders that are in no group.
     ...responders.map(({ node: at, plain, groups: names }) => {
       const shares = names.length === 0 ? '' : `, ${names.length === 1 ? 'group' : 'groups'} ${names.join(', ')}`;
       return `replies  ${at}  ${plain} alone${shares}`;
@@ -27,6 +31,7 @@ function subscriptionToLine(node: string, one: ExplainedSubscription): string {
   return ['here', node, one.id, `wants ${one.patterns.join(' ')}`, ...notes].join('  ');
 }
 
+/** `because` lists the patterns or other entries through which that node has subscribed to the topic. */
 function nodeToLine({ node, because, linked, suspect, inFlight }: ExplainedNode): string {
   const notes = [
     ...(linked ? [] : ['link down: events wait for it']),

@@ -4,8 +4,8 @@ import { nodeServiceName } from '../../host/node-version.js';
 import type { NodeLevel, NodeLevels } from '../telemetry/log-level-fields.js';
 
 /**
- * Throws `incompatible` if the connected node is too old to support log levels. If the change were forwarded to another
- * node, the audit log would miss it.
+ * Throws `incompatible` if the node to which the command is connected is too old to support log levels. Such a node
+ * could still forward the call to a newer one, but would not record the change in its audit log.
  */
 export async function requireLogLevels({ guest }: GuestCommandRuntime): Promise<void> {
   const { name } = guest.host;
@@ -21,6 +21,9 @@ export function printLogLevels({ print }: CommandRuntime, { rows, missing }: Nod
   throw new ClusterError('unavailable', missing.map(({ node, error }) => `node ${node}: ${error}`).join('; '));
 }
 
+/**
+ * `level` is undefined if the application supplies its own logger. `leftMs` is the remaining time of a temporary level.
+ */
 function levelToText({ level, defaultLevel, leftMs }: NodeLevel): string {
   if (level === undefined) return 'has a logger of its program';
   if (leftMs === undefined) return level;

@@ -3,7 +3,10 @@ import type { MemberView } from '../../host/commands/guest-node.js';
 import { versionToText } from '../../host/node-version.js';
 import { hostTagPrefix } from '../options/node-tags.js';
 
-/** Formats the members as a table. Host tags are shown only with `all`. */
+/**
+ * Formats the output of `scalebus members` as a table. Host tags, which describe the machine, are shown only with
+ * `all`.
+ */
 export function membersToLines(members: readonly MemberView[], all: boolean): string[] {
   const width = Math.max(4, ...members.map((member) => member.name.length));
   const addressWidth = Math.max(7, ...members.map((member) => member.address.length));

@@ -80,6 +80,8 @@ export async function connectGuestIn(
     }),
   );
   const link = await dialFirst(links, addresses, timeoutMs, label);
+  // A guest has no membership and gets no service announcements. `GuestContext` stands in for both, with the connected
+  // node as the only member, which is declared to serve `guestContract`.
   const context = new GuestContext(self, link.peer);
   context.serves(guestContract, 'node');
   const { membership, tables } = context;
@@ -130,6 +132,7 @@ function hasOtherLabel({ peer }: Link, label: string | undefined): boolean {
   return [...peer.capabilities].some((one) => one.startsWith(labelCapability) && one !== `${labelCapability}${label}`);
 }
 
+/** Explanations by the kind of dial failure, which is in the error's `details`. */
 const dialErrorHints: Readonly<Record<string, string>> = {
   refused: ' (nothing listens there)',
   silent: ' (no answer)',
@@ -174,6 +177,8 @@ class AttachedGuest implements GuestNode {
   }
 
   invoke(service: string, method: string, input: unknown, options: GuestCallOptions = {}): Promise<unknown> {
+    // `retriedByCaller` marks a call that the caller retries itself, so that the guest and the node make only one
+    // attempt.
     const { [retriedByCaller]: isRetried, ...sent } = options;
     return this.#client.invoke(
       { service, method, input, user: readUserName(), ...sent, ...(isRetried && { isRetried: true }) },

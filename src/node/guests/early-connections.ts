@@ -5,8 +5,8 @@ const earlyMax = 64;
 
 /**
  * Holds the connections that arrive while a node starts. Its first gossip makes other nodes dial immediately, just
- * before its links are ready. If these connections were refused, the other nodes would back off before retrying, which
- * would delay the start.
+ * before this node is ready to accept them. If these connections were refused, the other nodes would back off before
+ * retrying, which would delay the start.
  */
 export class EarlyConnections {
   readonly #held: Connection[] = [];

@@ -21,6 +21,7 @@ export class GuestAudit {
     this.#links = links;
   }
 
+  /** Runs a guest's call, and records it with its outcome if its method is audited. */
   async call(request: GuestCall, context: CallContext, run: () => Promise<unknown>): Promise<unknown> {
     if (request.service === 'scalebus.node' && request.method === 'reportChange') return this.#report(request, context);
     const end = this.#begin(request, context);

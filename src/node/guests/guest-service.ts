@@ -82,6 +82,7 @@ function guestHandlers(
     explain: ({ topic, similar }) => (similar === true ? explainWithSimilar(sources, topic) : bus.explain(topic)),
     tap: ({ pattern, sample }) =>
       withOverflow(bus.tap(pattern, { sample }).pipe(map(toPlain)), 'drop-oldest', guestQueueMax),
+    // A query with `rowsMax` requests a summary with only the busiest rows. Without it, the full lists are returned.
     stats: (query) =>
       query?.rowsMax === undefined
         ? readStats(parts, meter)

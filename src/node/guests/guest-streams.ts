@@ -8,8 +8,9 @@ import { streamAccessContract, streamAccessHandlers } from '../../state/streams/
  * command line, that connects without joining the cluster. This is separate from `serveGuests`, because a node of
  * `scalebus/core` has no streams.
  *
- * It adds two checks to the removal of a stream. `refuseUsed` rejects if the stream is in use. `findDeclared` reports
- * afterwards whether a resource still declares the stream, and whether it exists again (`isBack`).
+ * It adds two checks to the removal of a stream. `refuseUsed` runs before it, and rejects if the stream is in use.
+ * `findDeclared` runs after it. It returns `undefined` unless a resource (a configuration document of the cluster)
+ * still declares the stream, and otherwise reports whether the stream has already been recreated (`isBack`).
  */
 export const guestStreams = defineFeature({
   name: 'streams of guests',
@@ -24,6 +25,7 @@ export const guestStreams = defineFeature({
     const handlers = streamAccessHandlers(host.api(streams), { refuseUsed, findDeclared });
     host.clusterParts.rpc.register(streamAccessContract, handlers, {
       id: 'node',
+      // The tag tells other nodes that this release supports device history.
       tags: { [historyTag.name]: '' },
     });
   },

@@ -15,6 +15,7 @@ export function readConnections({ membership, links, bus }: RunningParts): Omit<
     links: links
       .links()
       .map((link) => ({ peer: link.peer.name, role: link.peer.role, bufferedBytes: link.bufferedBytes })),
+    // The state of event delivery to each peer.
     lanes: bus.links(),
   };
 }

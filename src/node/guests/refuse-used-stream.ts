@@ -19,18 +19,22 @@ export async function refuseUsedStream(host: FeatureHost, stream: string): Promi
   if (stream.startsWith('scalebus-job.')) {
     throw new ClusterError('in-use', `stream ${stream} holds the runs of a job: give --yes to lose them`);
   }
+  // The name of a stream yields the ids of the resources that could own it, as `kind/name`. A plain stream resource is
+  // no obstacle.
   const id = listOwnerIds(stream).find((one) => !one.startsWith('stream/'));
   if (id === undefined) return;
   const [kind, name = ''] = id.split('/');
   const { directory, clock } = (await host.use(streams)).streams.parts;
-  // A history that has switched its store leaves the streams of the previous store behind, so each kind of stream has
-  // its own check.
+  // A history keeps its data either in embedded streams or, through a bridge, in an external database. After a switch,
+  // the streams of the previous store remain, so check the store that this stream belongs to. An embedded history runs
+  // if it has a service instance. A bridge runs if some node offers to lead its queue.
   const isEmbedded = /^history\..+\.(?:inbox|commits|young|days|hours)\b/.test(stream);
   const queue = kind === 'bridge' ? stream : `bridge.${name}.history`;
   const isRunning = (): boolean =>
     isEmbedded
       ? host.rpc.instances('scalebus.history-keeper').some((one) => [name, `part-0.${name}`].includes(one.id))
       : directory.isPreferredLeader(queue) || directory.findPreferredLeaders(queue).length > 0;
+  // If the resource was just deleted, its history or bridge may still be stopping.
   if (!(await dataOwnersOf(host).stillExists(id))) {
     for (let waitedMs = 0; waitedMs < stopWaitMs && isRunning(); waitedMs += pollIntervalMs) {
       await sleep(clock, pollIntervalMs);

@@ -37,19 +37,21 @@ export interface TokenParts extends TokenListParts {
   readonly logins: Logins;
   readonly secrets: Secrets;
   readonly notifier: TokenNotifier;
+  /** The health checks of the node, which show a notice for tokens that expire soon. */
   readonly concerns: NodeHealth;
 }
 
-/** A token without its secret. */
+/** A token without its hash, and without `mark`, the fingerprint of its creator's password. */
 export interface TokenInfo extends Omit<StoredToken, 'hash' | 'mark'> {
   readonly id: string;
 }
 
-/** A user's request for a new token. */
+/** A user's request for a new token. `rights` limits its permissions, and `lifeMs` is its lifetime. */
 export interface TokenRequest extends Pick<StoredToken, 'label' | 'rights'> {
   readonly lifeMs: number;
 }
 
+/** A token is `sbt_<id>_<secret>`. */
 const tokenPattern = /^sbt_([\da-f]{12})_[\da-f]{64}$/;
 const idPattern = /^[\da-f]{12}$/;
 /** Time that a revocation waits for the registry before it is also sent directly to the consoles. */
@@ -141,6 +143,7 @@ export class ApiTokens {
     const { clock, access, logins } = this.#parts;
     const [, id] = tokenPattern.exec(token) ?? [];
     if (id === undefined || !this.#hasRegistry) return undefined;
+    // Taken before the awaits, so that a revocation that arrives meanwhile is not missed.
     const since = this.#revocations.count;
     await (this.#following ??= this.#follow());
     const stored = await this.#find(id);
@@ -150,7 +153,10 @@ export class ApiTokens {
     if (parent !== undefined && (await this.#find(parent)) === undefined) return undefined;
     const own = this.#revocations.signalOf(id, since);
     const revoked = parent === undefined ? own : firstRevoked(own, this.#revocations.signalOf(parent, since));
+    // Expiry uses the time of the majority of nodes, so that one wrong clock does not affect it.
     const hasExpired = (): boolean => majorityMs(clock) >= expiresMs;
+    // A token is verified like a browser session: its stored hash is an HMAC keyed with the creator's credentials, so
+    // `resume` fails for a wrong secret and after a password change.
     const session = { user: { name: stored.user }, proof: base64ToBytes(stored.hash) };
     const hashInput = toHashInput(token, stored);
     const hasEnded = (): boolean => revoked.cancelled || logins.resume(session, hashInput) === undefined;
@@ -184,7 +190,8 @@ export class ApiTokens {
       throw new ClusterError('too-large', `the permissions of a token may have ${permissionsLengthMax} characters`);
     }
     const creator = logins.findKnown(caller.name);
-    // For any other user, the console could not detect that a permission was withdrawn.
+    // The creator's password must be stored in the cluster or the console. For other users, such as those of a login
+    // function, a later loss of permissions could not be detected, and the token would outlive it.
     if (creator === undefined || !caller.isSame(new Caller(creator.user, access))) {
       throw new ClusterError('unauthorized', 'only accounts and users of the console can have tokens: log in as one');
     }
@@ -227,6 +234,7 @@ export class ApiTokens {
     const revoking = this.#revokeInRegistry(caller, id);
     // Without the registry, only a token that this console knows can be checked against the caller.
     if (known === undefined || !mayHandle(caller, id, known)) return revoking;
+    // If the registry is slow or fails, notify the consoles directly, and keep trying to delete the token meanwhile.
     const [first] = await Promise.allSettled([within(clock, registryWaitMs, revoking)]);
     if (first.status === 'fulfilled') return undefined;
     const [second] = await Promise.allSettled([
@@ -297,6 +305,8 @@ export class ApiTokens {
 
   async #store(id: string, token: StoredToken, account: string | undefined): Promise<void> {
     this.#requireRegistry();
+    // `living` are the valid tokens. `findMark` returns the fingerprint of an account's password, which is stored with
+    // the token so that it can be cleaned up after a password change.
     const { living, endedIds, findMark } = await this.#list.read();
     if (endedIds.length > 0) await this.#remove(endedIds.slice(0, deletionsMax));
     const text = JSON.stringify({ ...token, mark: account === undefined ? undefined : await findMark?.(account) });
@@ -365,6 +375,10 @@ export function requireUnrestrictedLogin({ token }: Caller): void {
   throw new ClusterError('unauthorized', 'a token with limited permissions cannot do this: use scalebus login');
 }
 
+/**
+ * Whether the caller may list and revoke a token: the one it logged in with, any as an administrator, or its own if its
+ * login is unrestricted. A user of a tenant never sees those of other tenants.
+ */
 function mayHandle(caller: Caller, id: string, { user }: StoredToken): boolean {
   if (caller.tenant !== undefined && readLoginName(user).tenant !== caller.tenant) return false;
   if (caller.token?.id === id || caller.allows('manage', 'resources')) return true;

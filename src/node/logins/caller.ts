@@ -78,8 +78,8 @@ export class Caller {
   readonly #roles: readonly string[] | undefined;
   readonly #findPrincipal: () => Principal;
   /**
-   * Caches the token's principal (`own`), with the principal of the token's creator (`maker`) from which it was
-   * derived.
+   * Cache of the token's narrowed principal (second element), with the creator's principal from which it was derived
+   * (first element).
    */
   #narrowed: readonly [maker: Principal, own: Principal] | undefined;
 
@@ -97,6 +97,7 @@ export class Caller {
       roles === undefined
         ? new Principal({ name, grants: this.#mayChange ? changerGrants : readerGrants })
         : access.principalOfRoles(name, roles);
+    // A principal is revoked when its roles change, and is then created again.
     let own = create();
     const findOwn = (): Principal => (own.revoked.cancelled ? (own = create()) : own);
     this.#findPrincipal = account === undefined ? findOwn : followAccount(access, account);
@@ -190,12 +191,14 @@ export class Caller {
 }
 
 /**
- * Returns a lookup of the account's current principal. An account that gets a prefix loses all permissions immediately,
- * even before its connections are checked again.
+ * Returns a lookup of the account's current principal. An account that gets a topic prefix may no longer use the
+ * console, so it loses all permissions immediately, even before its connections are checked again.
  */
 function followAccount(access: Access, account: string): () => Principal {
   let last: { readonly found: Principal; readonly own: Principal } | undefined;
   return () => {
+    // The console translates between a tenant's own names and the cluster-wide ones, so accounts of tenants are
+    // allowed.
     const found = access.principalOf(account, 'translates-tenants');
     if (last?.found === found) return last.own;
     const { name, revoked } = found;

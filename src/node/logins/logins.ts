@@ -77,6 +77,10 @@ export class Logins {
     this.#sources = sources;
   }
 
+  /**
+   * Returns the user if the password is correct. Rejects with an `EarlyLogin` if the name is unknown and the accounts
+   * are still loading.
+   */
   async check(name: string, password: string): Promise<KnownUser | undefined> {
     const { secrets, login, waitForAccounts } = this.#sources;
     const known = this.#find(name);
@@ -89,8 +93,9 @@ export class Logins {
     }
     const user = await login?.(name, password);
     if (isUser(user)) return { user };
-    // A password that the login function refused must count as a failed attempt, so in that case use a wait that never
-    // rejects.
+    // The name may belong to an account that is not loaded yet, so wait for the accounts and check again. `waitForUser`
+    // rejects if they do not load, which does not count as a failed attempt. If a login function has refused the
+    // password, the attempt must count, so use the wait that never rejects.
     await (login === undefined ? this.waitForUser(name) : waitForAccounts());
     return this.#find(name) && this.check(name, password);
   }
@@ -118,6 +123,7 @@ export class Logins {
    */
   resume({ user, proof }: SessionUser, token: string): ConsoleUser | undefined {
     const { secrets, login } = this.#sources;
+    // A session without a proof came from a login function, so it is valid only at a console that has one.
     if (proof === undefined) return login === undefined ? undefined : user;
     const known = this.#find(user.name);
     return known !== undefined && secrets.isEqual(proof, secrets.hmac(known.key, textToBytes(token)))

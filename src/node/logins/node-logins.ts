@@ -47,6 +47,7 @@ export function createLogins(
 ): { readonly logins: Logins; readonly tokens: ApiTokens } {
   const { clock, logger, access } = host.parts;
   const secrets = new NodeSecrets();
+  // Stored accounts are resources (configuration documents), so they are loaded once that feature has started.
   const hasAccounts = (): boolean =>
     sources.accounts === undefined ||
     !host.startup.parts().some(({ name, state }) => name === 'resources' && state === 'starting');
@@ -66,13 +67,15 @@ export function createLogins(
     secrets,
     notifier: createTokenNotifier(host),
     concerns: healthOf(host),
+    // The fingerprints of the accounts' passwords, by which tokens are found to be obsolete.
     readMarks: () => readPasswordMarks(host),
   });
   return { logins, tokens };
 }
 
 /**
- * Sends a token revocation as the end of a session, under a name that no cookie can have. Earlier releases ignore it.
+ * Announces a token revocation through the existing `endSession` call, as the session `token <id>`. No cookie can have
+ * that value, so earlier releases ignore it.
  */
 function createTokenNotifier(host: FeatureHost): TokenNotifier {
   const prefix = 'token ';

@@ -11,7 +11,10 @@ import { createLogins } from './node-logins.js';
 
 type Host = FeatureHost<{ readonly tls?: unknown }>;
 
-/** Checks the SETUP frames of RSocket clients against the accounts and their API tokens. The deadline is that of the handshake. */
+/**
+ * Checks the credentials in the SETUP frames of RSocket clients against the accounts and their API tokens. It has no
+ * timeout of its own, because the connection's handshake has one.
+ */
 export class RsocketLogins {
   readonly #host: Host;
   readonly #checks: ReturnType<typeof createLogins>;
@@ -32,6 +35,8 @@ export class RsocketLogins {
       throw new ClusterError('unauthorized', 'send simple or bearer authentication in the metadata of SETUP');
     }
     const account = 'token' in given ? this.#checks.tokens.nameOf(given.token) : given.user;
+    // `guard` rate-limits failed logins by address and account. `isRight` tells it whether the attempt succeeded, and
+    // `held` is called instead of the check while the client is locked out.
     const caller = await this.#host.clusterParts.guesses.guard(
       { way: 'rsocket', remote, account, secret: metadata },
       () => this.#findCaller(given),
@@ -47,6 +52,7 @@ export class RsocketLogins {
     return {
       account: caller.name,
       requireCall: (service) => caller.require('call', service),
+      // Calls `end` when the token is revoked or the login expires.
       watch: (end) => {
         const stops = [caller.token?.revoked.listen(end), caller.onExpired(this.#host.parts.clock, end)];
         return () => stops.forEach((stop) => stop?.());

@@ -8,7 +8,10 @@ import { ownerOf } from './token-list.js';
 /** Maximum lifetime of a session, regardless of activity. */
 export const sessionMs: number = 12 * 3_600_000;
 const idleMs = 3_600_000;
-/** Maximum number of sessions. Above it, the owner with the most sessions loses its oldest one. */
+/**
+ * Maximum number of sessions. Above it, the owner (tenant, account or user) with the most sessions loses its oldest
+ * one.
+ */
 const sessionsMax = 10_000;
 /** Maximum number of sessions per user. Above it, the user's oldest session ends. */
 const sessionsOfUserMax = 100;
@@ -96,7 +99,7 @@ class TokenGroups {
     this.#keyOf = keyOf;
   }
 
-  /** Returns the group. */
+  /** Adds a token, and returns all tokens of its group. */
   add(user: ConsoleUser, token: string): ReadonlySet<string> {
     const key = this.#keyOf(user);
     const group = this.#groups.get(key) ?? new Set();

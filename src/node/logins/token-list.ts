@@ -87,6 +87,7 @@ export class TokenList {
     const parsed = new Map<string, LazyToken>();
     const marks = new Map<string, string | undefined>();
     const hasEnded = async ({ user, parent, mark, expiresMs }: StoredToken): Promise<boolean> => {
+      // Ended tokens get deleted, so use the earliest plausible time: a clock that is ahead must not end a valid token.
       if (expiresMs <= cautiousMs(clock) || (parent !== undefined && !ids.has(parent))) return true;
       if (mark === undefined || findMark === undefined) return false;
       if (!marks.has(user)) marks.set(user, await findMark(user));
@@ -103,6 +104,7 @@ export class TokenList {
       const stored = text.token;
       if (stored === undefined) continue;
       if (await hasEnded(stored)) endedIds.push(id);
+      // A token that has expired by the time of most nodes, but not yet by the cautious time, is in neither list.
       else if (stored.expiresMs > majorityMs(clock)) living.push({ id, stored, length: value.length });
     }
     this.#parsed = parsed;

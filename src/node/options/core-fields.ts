@@ -1,3 +1,9 @@
+/**
+ * Declares the options that every node has. Each field validates its value, and its doc comment is the user
+ * documentation. `flag`, `variable` and `about` give its command-line flag, environment variable and help text. A
+ * *link* is the connection between two nodes.
+ */
+
 import { keyField } from '../../cluster/access/node-key.js';
 import { accessFields } from '../../cluster/access/options.js';
 import { busFields } from '../../cluster/bus/options.js';
@@ -192,7 +198,7 @@ export const memberFields = fields({
   /**
    * Refuses nodes, edges and CLI commands that use the handshake of older releases, in which the dialed node proves its
    * key first. That handshake gives anyone who can reach the port a proof against which to test guessed keys. Enable
-   * this option once all of them are upgraded.
+   * this option once every node, edge and CLI is upgraded.
    */
   refuseOldHandshake: boolean({
     defaultValue: false,
@@ -264,9 +270,9 @@ export const processFields = fields({
    */
   stopOrder: choice(['handlers-first', 'modules-first']),
   /**
-   * While measured heap usage grows above 85 % of the heap limit, the node refuses and then closes connections of the
-   * logins that use the most memory. Set it to `false` if your own code uses that much of the heap. Quotas and the
-   * estimates of the heap guard still apply.
+   * While the measured heap usage is above 85 % of the heap limit and growing, the node first refuses new connections
+   * of the logins that use the most memory, and then closes their existing ones. Set it to `false` if your own code
+   * uses that much of the heap. Quotas, and the limits that are based on estimated memory use, still apply.
    */
   closeNearHeapLimit: boolean({ defaultValue: true }),
   /** Sends the stack of a handler's error to its caller. Useful in development; it shows your code to callers. */
@@ -341,6 +347,7 @@ export function toMicroseconds(time: string): number {
   return Math.round(Number(amount) * (unit === 'ms' ? 1000 : 1));
 }
 
+/** A string field that must satisfy a predicate. `expected` describes the valid values in the error message. */
 function textThat(expected: string, holds: (given: string) => boolean): Field<string, string, 'optional'> {
   return converted(text({ min: 0 }), (given) => {
     if (holds(given)) return given;

@@ -17,7 +17,10 @@ export interface CoreNodeOptions extends Given<typeof coreFields> {}
 /** Certificates of a node, as PEM strings or as paths of files that are read again when they change. */
 export interface TlsOptions extends Given<typeof linkTlsFields> {}
 
-/** The feature options that other nodes learn about in the handshake. */
+/**
+ * The feature options that other nodes learn about in the handshake: whether there is a data directory, and whether a
+ * number of replicas (`copies`) is set.
+ */
 interface AnnouncedOptions {
   readonly data?: string;
   readonly copies?: 1 | 2 | 3;

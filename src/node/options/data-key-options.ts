@@ -57,6 +57,8 @@ export function resolveDataKeys(given: GivenKeys, sources: DataKeySources): read
 }
 
 function readKeys(file: string, data: string | undefined, { readText }: DataKeySources): readonly string[] {
+  // A path inside the data directory is relative to it and does not start with `..`. Without a data directory, every
+  // path counts as outside.
   const relativePath = data === undefined ? '..' : relative(data, file);
   if (relativePath.split(sep)[0] !== '..' && !isAbsolute(relativePath)) {
     throw invalid(

@@ -33,9 +33,11 @@ export const nodeFields = fields({
   /**
    * The number of replicas for all data that does not set its own: streams, queues of bridges, objects, shared data,
    * MQTT sessions, retained messages, devices and the state of rules. Data that cannot merge without loss is then
-   * strict, and a report is acknowledged only when it is stored. Needs `data` and a registry, and the same value on all
-   * nodes that have a data directory. `1` is for a single node: a report is acknowledged when it is synced on its disk,
-   * and nothing becomes strict.
+   * strict, which means that it prefers consistency to availability. A device's report is acknowledged only when it is
+   * stored.
+   *
+   * Needs `data` and a registry, and the same value on all nodes that have a data directory. `1` is for a single node:
+   * a report is acknowledged when it is synced on its disk, and nothing becomes strict.
    * @defaultValue the default of each feature
    */
   copies: choice([1, 2, 3], {

@@ -56,7 +56,9 @@ function checkDisk({ data, storage, copies, registry, history }: ReadOptions): v
   if (copies !== undefined && !hasDisk) {
     throw new ClusterError('invalid-options', 'option copies needs the option data: replicas are kept on disk');
   }
-  // A single node has no other member to provide a registry, and without one it would run but acknowledge nothing.
+  // With `copies` (the number of replicas), the registry lists where a device report must be stored before it is
+  // acknowledged. A single node has no other member to provide a registry, so without its own it would run but
+  // acknowledge nothing.
   if (copies === 1 && !registry) {
     const text = 'option copies: 1 needs the option registry, which lists what a report waits for: give registry: true';
     throw new ClusterError('invalid-options', text);

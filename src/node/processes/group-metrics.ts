@@ -11,8 +11,11 @@ import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 export async function readGroupMetrics(own: ClusterNode): Promise<Uint8Array> {
   const { name, rpc, parts } = own;
   const all = rpc.instances(operationsContract.name);
+  // Nodes that `runProcesses` started have the tags `process.group` and `process`. Any other node reports only its own
+  // metrics.
   const group = all.find(({ node }) => node === name)?.tags['process.group'];
-  // The application supplied its own metrics, or the node comes from a second copy of this package.
+  // The metrics are not the built-in kind: the application supplied its own, or the node comes from a second copy of
+  // this package.
   if (group === undefined && !(parts.metrics instanceof ProcessMetrics)) return textToBytes(own.metricsText());
   if (group === undefined) return mergeMetricLines(parts.clock, await readMetricLines(parts, { processes: 1 }));
   const members = all.filter(({ tags }) => tags['process.group'] === group);

@@ -14,6 +14,7 @@ export class LocalConnections implements Connections {
   readonly #directory: string;
   readonly #logger: Logger;
   readonly #advertised: Address | undefined;
+  /** The addresses of this machine, which `listen` determines. Only dials to them can use a Unix socket. */
   #ownHosts: readonly string[] = [];
 
   constructor(tcp: Connections, directory: string, logger: Logger, advertised: Address | undefined) {

@@ -29,6 +29,8 @@ export function toProcessOptions(given: NodeOptions, { number, group, seeds }: P
   const { port, data, edge, profile = local() } = options;
   const offset = number - 1;
   const advertised = findAddress(options.advertise ?? '');
+  // With the `local` profile each process takes the first free port, and finally any port (0). Otherwise the ports are
+  // consecutive.
   const ports = profile.kind === 'local' ? [...profile.ports, 0] : profile.ports.map((first) => first + offset);
   return {
     ...options,
@@ -42,12 +44,14 @@ export function toProcessOptions(given: NodeOptions, { number, group, seeds }: P
       advertise: advertised && addressToText({ ...advertised, port: advertised.port + offset }),
       data: data === undefined ? undefined : join(data, String(number)),
       tags: { ...options.tags, process: String(number), 'process.group': group },
+      // As an edge (a site that connects to a hub), all processes share the group's name.
       edge: edge && { name: group, ...edge },
       registry: offset === 0 ? undefined : withoutVote(options.registry),
     }),
   };
 }
 
+/** Removes the settings that would make this process a voter, one of the nodes that store the registry. */
 function withoutVote(registry: NodeOptions['registry']): NodeOptions['registry'] {
   if (registry === true) return {};
   return typeof registry === 'object' && 'voters' in registry && registry.voters === 'self'
@@ -57,7 +61,7 @@ function withoutVote(registry: NodeOptions['registry']): NodeOptions['registry']
 
 /**
  * Returns the node name stored in a restored data directory. `scalebus restore --single` turns each node of a backup
- * into a process. Strict data identifies its replicas by name, so the nodes keep their names.
+ * into a process. Strongly consistent data identifies its replicas by node name, so the nodes must keep their names.
  */
 function findRestoredName({ name, label, data }: NodeOptions, number: number): string | undefined {
   if (name !== undefined || data === undefined || !isRestoredLabel(label)) return undefined;

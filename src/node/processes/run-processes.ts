@@ -41,11 +41,13 @@ async function runOne(options: NodeOptions, setup: (node: ClusterNode) => unknow
     const stopRequest = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
     const work = async (): Promise<void> => {
       await node.start();
+      // `members$` completes when the node stops.
       const ended = node.members$.forEach(() => undefined);
       onJoined();
       await setup(node);
       onReady();
       await ended;
+      // A node that was drained (its work was moved to other nodes) stops on purpose. Any other stop is a failure.
       if (!wasDrained(node)) throw new ClusterError('stopped', `node ${node.name} has stopped by itself`);
     };
     try {

@@ -26,6 +26,7 @@ export async function supervise(processes: number | 'auto', options: NodeOptions
   const { name: group } = resolveNodeOptions(options, { ...sources, defaultName });
   const logger = chooseLogger(options.logger, group, options);
   checkOptions(options, count, logger);
+  // Validate the options of the last process, which has the highest port, before anything is forked.
   resolveNodeOptions(toProcessOptions(options, { number: count, group, seeds: [] }), sources);
   if (signal.aborted) return;
   const sockets = mkdtempSync(join(tmpdir(), 'scalebus-'));

@@ -72,6 +72,7 @@ function createOwnNode(shared: NodeOptions): ClusterNode {
   });
   const resolved = resolveNodeOptions(options, createOptionSources());
   const environment = createNodeEnvironment(options, resolved);
+  // The processes connect over Unix sockets, except with TLS and on Windows.
   if (resolved.tls !== undefined || process.platform === 'win32') return createNodeIn(environment, resolved);
   const connections = new LocalConnections(
     environment.connections,

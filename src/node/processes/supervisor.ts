@@ -121,6 +121,7 @@ export class Supervisor {
       return this.stop();
     }
     if (failure !== undefined) this.#restartLater(one, before, failure);
+    // It left as part of a rolling restart, so start its replacement.
     else if (before === 'leaving') this.#start(one);
     else if (isDrained) this.#abortReplacing(`process ${number} was drained`);
     else this.#restartLater(one, before, new ClusterError('stopped', `process ${number} was stopped by a signal`));
@@ -148,6 +149,7 @@ export class Supervisor {
     if (this.#phase !== 'running' || this.#all.some(({ state }) => state !== 'ready' && state !== 'down')) return;
     if (this.#replacing.length === 0 && this.#isReplaceDue) {
       this.#isReplaceDue = false;
+      // Start the processes that are down first, so that they can take over work from the others.
       this.#replacing = this.#all.toSorted(
         (left, right) => Number(right.state === 'down') - Number(left.state === 'down'),
       );

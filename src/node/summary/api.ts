@@ -6,7 +6,7 @@ import type { ProcessUsage } from '../../io/metrics/process-usage.js';
  * all rows and without `totals`.
  */
 export interface SummaryQuery {
-  /** Maximum number of subscriptions, lanes and topics. The rows that lose or queue the most events come first. */
+  /** Maximum number of rows in each list of the summary. The rows that lose or queue the most events come first. */
   readonly rowsMax: number;
   /** Names of counters and gauges. */
   readonly metrics: readonly string[];

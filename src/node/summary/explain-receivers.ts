@@ -29,6 +29,10 @@ export interface Receivers {
   readonly responders: readonly string[];
 }
 
+/**
+ * One node's response: its matching subscriptions, and its routes for the topic. `similar` has the counters of the
+ * matches, and the subscriptions that nearly match.
+ */
 type NodeView = Explanation & { readonly similar?: readonly SimilarSubscription[] };
 /**
  * A subscription whose pattern matches. `local` means that it takes events of its own node, and `broker` that it takes
@@ -122,6 +126,7 @@ function judgeMatch({ id, group, local, broker }: Match, view: NodeView, publish
   };
 }
 
+/** Judges a subscription in a group, whose members share the events: each event goes to only one of them. */
 function judgeGroup(name: string, id: string, view: NodeView, publisher: NodeView): Verdict {
   const group = publisher.groups.find((one) => one.name === name);
   const own = group?.members.find((one) => one.node === view.node);

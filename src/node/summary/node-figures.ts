@@ -25,7 +25,7 @@ export interface NodeFigures {
    * has a bridge.
    */
   readonly consumers: number | undefined;
-  /** Records of an edge that the hub has not stored. */
+  /** If this node is an edge (a remote site): its records that the hub, the central cluster, has not stored yet. */
   readonly edges: number;
 }
 
@@ -77,6 +77,7 @@ export async function readFigures(
   { metrics, clock }: { readonly metrics: Metrics; readonly clock: Clock },
   startedAt: MonotonicMs,
 ): Promise<NodeFigures> {
+  // Refreshes the gauges that are computed on demand, spread over several event loop turns.
   await updateInTurns({ metrics, clock });
   const readable = metrics instanceof ProcessMetrics ? metrics : copies.get(metrics);
   const sum = (figure: keyof typeof figureMetrics, counts: (labels: MetricLabels) => boolean = () => true): number =>

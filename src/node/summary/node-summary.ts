@@ -37,6 +37,7 @@ export async function readSummary(
   let count = 0;
   await visitInTurns(clock, parts.bus.eachSubscription(), (one) => {
     count += 1;
+    // The factor ranks by problem events first, and by received events only among equals.
     subscriptions.add(one, (one.queued + one.dropped + one.failed) * 1e12 + one.received);
   });
   const { links, lanes, ...rest } = readConnections(parts);
@@ -75,6 +76,7 @@ export async function explainWithSimilar(
   const others: SimilarSubscription[] = [];
   const compare = compareWith(explanation.topic);
   await visitInTurns(sources.environment.clock, sources.parts.bus.eachSubscription(), (one) => {
+    // For a match, only the counters are needed. Its patterns are already in the explanation.
     if (matching.has(one.id)) matches.push({ ...one, patterns: [] });
     else if (others.length < similarMax) others.push(...compare(one));
   });

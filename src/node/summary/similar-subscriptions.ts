@@ -9,6 +9,7 @@ export function compareWith(topic: string): (subscription: SubscriptionSummary) 
   const stems = segments.map(toStem);
   return (subscription) => {
     for (const pattern of subscription.patterns) {
+      // A cheap filter: skip patterns that share no word with the topic.
       if (!stems.some((stem) => pattern.toLowerCase().includes(stem))) continue;
       const difference = findDifference(pattern.split('/').filter(Boolean), segments);
       if (difference !== undefined) return [{ ...subscription, patterns: [pattern], difference }];
@@ -22,6 +23,7 @@ export function compareWith(topic: string): (subscription: SubscriptionSummary) 
  * two have no segment in common.
  */
 function findDifference(given: readonly string[], topic: readonly string[]): string | undefined {
+  // Expand `**` into as many `*` as give the pattern the topic's length, so that both can be compared by segment.
   const rest = given.indexOf('**');
   const filled = Array.from({ length: rest < 0 ? 0 : topic.length - given.length + 1 }, () => '*');
   const pattern = rest < 0 ? given : given.toSpliced(rest, 1, ...filled);

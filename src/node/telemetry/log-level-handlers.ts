@@ -24,12 +24,14 @@ const { ownLogLevel } = wiresOf(servedContract);
  * `ownLogLevel` on each selected node, so that a change makes a single audit entry. `name` is the name of this node.
  */
 export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): ServiceHandlers<LevelMethods> {
+  // The printer filters and writes the node's log lines. There is none if the application supplies its own logger.
   const printer = logger instanceof NodeLogger ? logger.printer : undefined;
   return {
     logLevels: (query) => callNodes(rpc, read(levelQueryFields, query).node, undefined),
     setLogLevel: async (given) => {
       const { node, ...change } = read(levelChangeFields, given);
       const levels = await callNodes(rpc, node, change);
+      // A change for one named node is an error if that node could not apply it.
       if (node === undefined || levels.rows[0]?.level !== undefined) return levels;
       const [missing] = levels.missing;
       if (missing !== undefined) throw new ClusterError('unavailable', `node ${node}: ${missing.error}`);

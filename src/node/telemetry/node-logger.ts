@@ -38,6 +38,7 @@ export class NodeLogger implements Logger {
   }
 
   #write(level: keyof Logger, text: string, all: LogFields = {}): void {
+    // Rate-limits repeated stack traces of handlers. `undefined` means that the line is dropped.
     const given = this.#stacks.take(text, all);
     if (given === undefined) return;
     const topic = typeof given['topic'] === 'string' ? given['topic'] : '';

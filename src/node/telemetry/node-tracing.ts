@@ -58,6 +58,7 @@ export class NodeTracing implements Tracing {
     this.#deps = deps;
   }
 
+  /** A cheap check that lets the caller skip `start` for work that is certainly not traced. */
   mayTrace(topic: string, headers: TracedWork['headers']): boolean {
     const { sdk, feed } = this.#deps;
     if (sdk !== undefined || headers?.[traceTopicHeader] !== undefined || this.#current() !== undefined) return true;
@@ -72,6 +73,7 @@ export class NodeTracing implements Tracing {
     if (headers?.[traceTopicHeader] === '' || isTelemetryTopic(topic)) return undefined;
     const isReceived = kind === 'consumer' || kind === 'server';
     const parent = this.#findParent(readParent(headers), isReceived);
+    // Receiving never starts a trace. It only continues that of the sender.
     if (isReceived && parent === undefined) return undefined;
     const origin = parent?.origin ?? (isReceived ? undefined : this.#beginFollowing(topic));
     const sdk = this.#deps.sdk?.start(work, !isReceived);
@@ -171,6 +173,7 @@ export class NodeTracing implements Tracing {
     };
   }
 
+  /** Returns `words` random 32-bit numbers as hexadecimal digits. */
   #randomHex(words: number): string {
     return Array.from({ length: words }, () =>
       this.#deps.random
@@ -227,5 +230,6 @@ function runToEnd<T>(work: () => T, end: (error?: unknown) => void): T {
 
 function typeOf(error: unknown): string {
   if (error instanceof ClusterError) return error.code;
+  // `_OTHER` is OpenTelemetry's fallback value for `error.type`.
   return isError(error) ? error.name : '_OTHER';
 }

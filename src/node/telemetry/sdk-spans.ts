@@ -50,6 +50,7 @@ export class SdkSpans {
     const span = this.#tracer.startSpan(work.name, { kind, attributes: work.attributes }, outer);
     const { traceId, spanId } = span.spanContext();
     const parentId = trace.getSpanContext(outer)?.spanId;
+    // Without an SDK, the API returns an invalid span, or the parent itself.
     if (!trace.isSpanContextValid(span.spanContext()) || spanId === parentId) return undefined;
     const inner = trace.setSpan(outer, span);
     const headers = {};

@@ -8,7 +8,9 @@ import type { ClusterError } from '../../base/errors.js';
  * uses placement, finds its records on whichever node owns them now.
  *
  * A *role* is one kind of keys, such as the objects of one type. The keys of a role are hashed into *slots*, and a slot
- * moves as a whole. Only nodes that have joined the role own slots; every node can call.
+ * moves as a whole. Only nodes that have joined the role own slots; every node can call. A change is *confirmed* once
+ * it survives the failure of any one node. A *strict* role prefers consistency to availability during a network
+ * partition.
  */
 export interface Placement {
   /**
@@ -63,8 +65,9 @@ export interface PlacementRole {
   /** Stores the records in the data directory, on nodes that have one. @defaultValue true */
   readonly stored?: boolean;
   /**
-   * The methods that `handle` supports. If it rejects another method with `missingMethodError`, that call waits for a
-   * second, and after that for as long as any node of the role lists the method.
+   * The methods that `handle` supports, which matter while nodes run different versions of the program. If `handle`
+   * rejects a call with `missingMethodError`, the call is not failed immediately. It waits for another owner for one
+   * second, and after that for as long as any node of the role lists the method here.
    */
   readonly methods?: readonly string[];
   /** `false`: listeners for devices do not wait until every slot of the role has an owner. @defaultValue true */
@@ -103,8 +106,9 @@ export interface PlacementRole {
   /** Called when this node becomes the owner of a slot, and has all of its records. */
   loaded?(slot: number): void;
   /**
-   * Called so that the module writes the state that it has only in memory. It MUST NOT throw. Either the slot is about
-   * to be handed over and no call is running, or the slot goes to the other owner after a partition.
+   * Called so that the module writes the state of a slot that it has only in memory. It MUST NOT throw. It is called in
+   * two situations: before a handover, when no call is running, and after a partition in which the slot had two owners,
+   * before this node yields to the other one.
    */
   flush?(slot: number): void;
   /**
@@ -143,9 +147,10 @@ export interface PlacedRole {
    */
   isBehind?(slot: number): boolean;
   /**
-   * The module calls this before it starts a call from a queue of its own; `calls` is the length of that queue. Returns
-   * true if the slot is being handed over and none of them may start. Then either `released` is called, in which they
-   * must fail with `ran: false`, or the slot stays on this node. `resume` is called in both cases.
+   * For a module that queues calls itself: it calls this before it starts one of them, and `calls` is the length of
+   * that queue. Returns true if the slot is being handed over, so that no queued call may start. `resume` is called
+   * when the handover is decided. If the slot has moved, `PlacementRole.released` is called too, and must fail the
+   * queued calls with `ran: false`. Otherwise they may run on this node.
    */
   holdBack?(slot: number, calls: number, resume: () => void): boolean;
   /**
@@ -306,8 +311,8 @@ export interface KeyPlacement {
   readonly ranked: readonly string[];
   /**
    * `placed`: the first ranked node owns the slot. `moving`: another node owns it, and will hand it over.
-   * `taking-over`: a node is collecting the promises of the others before it becomes the owner. `no-nodes`: no node of
-   * the role is present.
+   * `taking-over`: a node is about to become the owner, and waits for the others to agree. `no-nodes`: no node of the
+   * role is present.
    */
   readonly state: 'placed' | 'moving' | 'taking-over' | 'no-nodes';
 }

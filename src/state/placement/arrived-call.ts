@@ -7,7 +7,7 @@ import type { ClusterError } from '../../base/errors.js';
 
 /** Identifies a call that its caller may resend, so that the owner applies its change only once. */
 export interface CallId {
-  /** The name and the epoch of the calling node. */
+  /** The name and the epoch (the number of the start) of the calling node. */
   readonly caller: string;
   readonly number: number;
   /** The lowest number among the caller's open calls. It never repeats a call with a lower number. */

@@ -53,6 +53,7 @@ export function acceptCall({ stream, payload }: IncomingStream, deps: ArrivingCa
 
 /** A call whose caller is on another node. */
 class RemoteCall implements ArrivedCall, StreamSink {
+  /** True once the call has been responded to or cancelled. */
   isOver = false;
   readonly body: Uint8Array;
   readonly arrivedAt: MonotonicMs;
@@ -89,10 +90,14 @@ class RemoteCall implements ArrivedCall, StreamSink {
     const { role, relay, follows, series } = this.#head;
     const { links, serve, origin } = this.#deps;
     const owner = relay?.owner ?? origin.node;
+    // `follows` means that earlier calls of the same series were in flight when this one was sent. Refuse it if one of
+    // them was refused.
     if (follows && series <= (refusedSeries.get(this.#stream.link)?.get(this.#callerKey) ?? 0)) {
       this.moved(undefined);
       return;
     }
+    // Relay the call if it names another owner and there is a link to that node. Otherwise run it here. If neither is
+    // possible, redirect the caller without naming an owner.
     const link = owner === origin.node ? undefined : links.findLink(owner);
     if (link !== undefined) this.#cancelRelayed = relayCall(this, this.#head, link);
     else if (owner !== origin.node || !serve(role, this)) this.moved(undefined);
@@ -173,6 +178,7 @@ function relayCall(call: ArrivedCall, head: CallHead, link: Link): (() => void) 
     {
       ...ignoringSink,
       onNext: (payload) => {
+        // A response with metadata is a redirect that names the owner.
         if (payload.metadataLength > 0) call.moved(readOwner(payload));
         else call.respond(takeData(payload));
       },
@@ -182,6 +188,7 @@ function relayCall(call: ArrivedCall, head: CallHead, link: Link): (() => void) 
       },
     },
   );
+  // `open` returns a string, the reason, if the link cannot take the stream.
   if (typeof stream !== 'string') return () => stream.cancel();
   call.moved(undefined);
   return undefined;

@@ -10,6 +10,7 @@ import { type Link, streamErrorCodes, type StreamFault } from '../../cluster/lin
 export function streamFailureToError(failure: StreamFault, node: string): ClusterError {
   if (failure.kind === 'link') {
     const message = `the link to ${node} ended (${failure.reason}) before the answer`;
+    // `written` means that the request had already been sent when the link ended.
     return failure.written
       ? new ClusterError('link-lost', message)
       : new ClusterError('not-executed', message, { ran: false });

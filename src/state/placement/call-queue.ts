@@ -4,6 +4,7 @@ import { emptySlots } from '../../base/collections/empty-slots.js';
 export interface QueuedCall {
   /** Later calls have higher numbers. */
   readonly sequence: number;
+  /** True if the call has ended, for example by its deadline. */
   readonly isOver: boolean;
   /** Tries to send the call. If it cannot, the call returns to the queue. `hint` is the owner that a redirect named. */
   attempt(hint: string | undefined): void;

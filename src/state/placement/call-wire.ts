@@ -21,7 +21,10 @@ export interface CallHead {
   readonly role: string;
   readonly key: string;
   readonly remainingMs: number;
-  /** The number of a call that may be repeated; 0 for others. */
+  /**
+   * For a call that the caller may resend (a *repeatable* call), its number, by which the owner applies it only once. 0
+   * for other calls.
+   */
   readonly number: number;
   /** The lowest number among the caller's open calls. It never repeats a call with a lower number. */
   readonly oldestOpen: number;

@@ -45,5 +45,8 @@ export function checkKey(key: string): void {
 }
 
 const formatMax = 1_000_000;
-/** Max size of a key. It is below the wire limit, because the key of stored responses adds a prefix. */
+/**
+ * Max size of a key. It is below the wire limit, because placement stores the responses to resendable calls under the
+ * same key with a prefix.
+ */
 const keyBytesMax = 4000;

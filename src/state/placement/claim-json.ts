@@ -2,6 +2,9 @@
  * The format in which claims are stored in the registry. A strict role is a kind of keys that must never have two
  * owners. For each of its slots (groups of keys), a *claim* records the owner with its registry session, the fencing
  * token, and the in-sync replicas (`holders`). `listedIn` is the token under which that list was written.
+ *
+ * An *epoch* identifies one start of a node: `epoch` is the owner's, and `epochs` are those of the replicas when they
+ * were listed. `leased` means that the owner serves only while it has a lease from each replica.
  */
 import type { SlotClaim } from './machine/strict-ledger.js';
 

@@ -20,6 +20,8 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
   onJoined: async (host) => {
     const state = host.storage?.state;
     if (state === undefined) return;
+    // Lets other nodes query the newest stored change of each slot. Placement is started for that only if the role is
+    // on this disk.
     host.clusterParts.rpc.register(
       dataDirectoryContract,
       { ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []) },

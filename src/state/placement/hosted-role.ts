@@ -72,8 +72,9 @@ export class HostedRole implements PlacedRole {
    */
   readonly #leftOnDisk = new Map<number, SlotContents>();
   /**
-   * True if this node has changed records as an owner in the current mode. It is remembered here, because the node may
-   * lose its slots before it learns that strict nodes discard those changes.
+   * True if this node has changed records as an owner since the role last switched between strict and not strict. If
+   * this node then finds that the other nodes are already strict, its changes are discarded, and the operator must be
+   * warned. It may have lost its slots by then, so the slots cannot hold this flag.
    */
   #hasChanges = false;
   /** When the changes of `writeUnconfirmed` were last flushed. */
@@ -116,6 +117,8 @@ export class HostedRole implements PlacedRole {
     );
     const { context } = this.#machine;
     context.peers = view.nodes;
+    // An *outsider* is a member that is not running the role, but may have newer records of it on its disk. Nodes that
+    // were declared lost are ignored.
     const isOutside = (node: string): boolean =>
       !(view.nodes.has(node) && machine.view.present.has(node)) && context.ledger?.isLost(node) !== true;
     context.outsiders = new RoleOutsiders({
@@ -235,6 +238,8 @@ export class HostedRole implements PlacedRole {
       };
       this.#changes.flush(slot);
       if (changes.length > 0) this.#machine.write(slot, changes, done, this.#deps.clock.now());
+      // Without changes, wait for the earlier ones. `whenConfirmed` returns true, and does not call back, if they are
+      // confirmed already.
       else if (this.#machine.whenConfirmed(slot, done)) {
         done(ownership && countReplicas(this.#machine.context, ownership));
       }
@@ -245,6 +250,7 @@ export class HostedRole implements PlacedRole {
     const { index, ownership } = this.#requireOwned(this.slotOf(key));
     checkKey(key);
     checkValue(key, value);
+    // Report the activity, so that an idle node ticks again and flushes the change.
     this.#machine.context.effects.woken?.();
     this.#changes.addUnconfirmed(index, { key, value: value === undefined ? undefined : new Uint8Array(value) });
     if (ownership?.handover !== undefined) this.#changes.flush(index);
@@ -315,6 +321,7 @@ export class HostedRole implements PlacedRole {
         isCopyOnly: stance?.isCopyOnly === true,
       });
     }
+    // Store which nodes to wait for after a restart.
     this.#store?.setMetadata(this.#phases.members('new'), 1);
     this.#machine.context.settings = this.#settings();
     this.#machine.context.isMixed = this.#mode.isMixed;
@@ -381,6 +388,7 @@ export class HostedRole implements PlacedRole {
     this.#rows.remove();
     ended();
     for (const state of this.#machine.context.slots) {
+      // Fail the unconfirmed changes that were carried over from an earlier period of ownership.
       state.failCarried();
       state.takeover = undefined;
       if (state.ownership === undefined) continue;
@@ -416,6 +424,7 @@ export class HostedRole implements PlacedRole {
     if (this.#store === undefined || this.#leaving !== undefined) return;
     const isFailing = this.#store.isFailing(now);
     this.#rows.setFailing(isFailing);
+    // A store that only waits for space (`isHeld`) does not count as a failing disk.
     this.#health.setDiskFailing(isFailing && !this.#store.isHeld);
     const phase = this.#phases.nextByDisk(this.#rows.phase, isFailing, now);
     if (phase === this.#rows.phase) return;
@@ -430,6 +439,7 @@ export class HostedRole implements PlacedRole {
     this.#resolveReady = undefined;
   }
 
+  /** Switches between strict and not strict when the role's nodes agree on that, and publishes this node's status. */
   #checkMode(now: MonotonicMs): void {
     const { view, table } = this.#deps;
     const { context } = this.#machine;
@@ -443,6 +453,7 @@ export class HostedRole implements PlacedRole {
       this.#machine.modeChanged(now);
       this.nodesChanged();
     }
+    // The mode is *firm* once the registry has listed replicas. Only then is it stored as strict.
     if (this.#store !== undefined) this.#store.isStrict = mode.isFirm;
     context.standing = this.#standing.update(view.nodes, context.mayOwn, now);
     this.#rows.setMode(this.isStrict, this.#stance(context.standing));
@@ -475,6 +486,7 @@ export class HostedRole implements PlacedRole {
   #effects(): Parameters<PlacementMachine['createRole']>[1]['effects'] {
     const { clock, count, machine, slotAcquired } = this.#deps;
     return {
+      // The state machine has interrupted long work. Continue it after other events have had their turn.
       paused: () => void clock.setTimer(after(clock.now(), 0.5), () => machine.proceed(this.name, clock.now())),
       isRunning: (slot) => this.#calls.isRunning(slot),
       loaded: (slot) => {
@@ -526,8 +538,10 @@ export class HostedRole implements PlacedRole {
     return state;
   }
 
+  /** Ends the role once a leaving node has handed over all slots and stored everything, or at the deadline. */
   #checkLeft(): void {
     if (this.#leaving === undefined) return;
+    // `isClosing` means that too few other nodes are left to take the slots, so the records stay here.
     const { slots, isClosing } = this.#machine.context;
     const isFree = slots.every(({ ownership, contents }) => ownership === undefined && (isClosing || contents.isEmpty));
     if (!isFree || this.#store?.isIdle === false) {

@@ -76,6 +76,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   /** The queue of the calls to this key. A call that is not ordered has a queue of its own. */
   queue: CallQueue;
   isOver = false;
+  /** These four fields belong to the timer wheel that tracks the deadline. */
   wheelNext: WheelEntry | undefined = undefined;
   wheelPrevious: WheelEntry | undefined = undefined;
   wheelSlot = -1;
@@ -163,6 +164,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
       return;
     }
     const why = this.#explainMissing();
+    // If no node has the method any more, report the owner's original error instead of a timeout.
     if (this.#missingMethod !== undefined && why === '' && !this.#mayHaveRun && !this.#wasLost) {
       this.#end(this.#missingMethod.error);
       return;
@@ -181,6 +183,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     );
   }
 
+  /** Called when the local handler starts. */
   entered(): void {
     this.#mayHaveRun = true;
   }
@@ -189,6 +192,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     if (this.#close()) this.#resolve(response);
   }
 
+  /** Called when the node does not own the key. `owner` is the node that it redirects to, if it knows one. */
   moved(owner: string | undefined): void {
     if (this.isOver) return;
     this.#redirects += 1;
@@ -211,6 +215,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   onNext(payload: PayloadView): void {
+    // A response with metadata is a redirect.
     if (payload.metadataLength > 0) this.moved(readOwner(payload));
     else this.respond(takeData(payload));
   }
@@ -301,6 +306,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
       { kind: 'placement', interaction: 'response', credit: 1, metadata, data: request.body },
       this,
     );
+    // A string is the reason why the link cannot take the stream now.
     if (typeof stream === 'string') this.#wait();
     else this.#stream = stream;
   }

@@ -34,6 +34,7 @@ export interface KeyCallerDeps {
  */
 export class KeyCaller implements KeyCallContext {
   readonly clock: Clock;
+  /** The lowest number among the open repeatable calls, which are those that may be resent after a lost link. */
   oldestOpen = 1;
   isStopped = false;
   readonly #deps: KeyCallerDeps;
@@ -127,6 +128,7 @@ export class KeyCaller implements KeyCallContext {
     const view = findView(role);
     if (view === undefined || (hosted === undefined && view.nodes.size === 0)) return { kind: 'no-role' };
     const self = this.self.name;
+    // Without a known owner, a node that has joined the role handles the call itself, and any other node waits.
     const owner = hint ?? view.directory.ownerOf(hash & (view.slots - 1))?.node ?? self;
     if (hosted !== undefined && (owner === self || hosted.owns(key))) {
       return { kind: 'here', owner: self, route: hosted };
@@ -147,6 +149,7 @@ export class KeyCaller implements KeyCallContext {
     return true;
   }
 
+  /** Moves a call to the separate queue of calls that wait for an owner whose version has their method. */
   park({ queue }: KeyCall): CallQueue {
     const queues = (this.#queues ??= new CallQueues());
     queue.open -= 1;
@@ -180,8 +183,8 @@ export class KeyCaller implements KeyCallContext {
     const since = this.#unlinkedSince.get(owner) ?? now;
     this.#unlinkedSince.set(owner, since);
     const turn = Math.floor((now - since) / relayTurnMs);
-    // Do not relay at first, when it is more likely that the owner has failed. A relayed call would then have an
-    // unknown result.
+    // Do not relay during the first round. The owner has then more likely failed than become unreachable, and a relayed
+    // call would have an unknown result.
     if (turn === 0) return undefined;
     const links = [...view.nodes.keys()].flatMap((node) => this.#deps.links.findLink(node) ?? []);
     return links[turn % links.length];
@@ -200,6 +203,7 @@ export class KeyCaller implements KeyCallContext {
       if (view.directory.ownerOf(slot) !== undefined) continue;
       const [next = ''] = (findHosted(role) ?? view).rankedFor(slot);
       const row = view.nodes.get(next);
+      // Only current releases publish a `stance` in their row.
       if (row?.stance !== undefined) requestTakeover(next, role, slot);
     }
   }

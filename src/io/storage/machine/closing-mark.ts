@@ -8,7 +8,10 @@ import { BatchHeader, batchHeaderBytes, batchKinds, type Checksum, getU64, setU6
 /** Size of a closing mark. */
 export const closingBytes: number = batchHeaderBytes + 8;
 
-/** The state of the log that a closing mark records. `life` is the generation. */
+/**
+ * The state of the log that a closing mark records: its oldest sequence (`first`), the sequence of the next record, the
+ * generation (`life`), and the latest leader term and timestamp.
+ */
 export interface Closing {
   readonly first: number;
   readonly next: number;
@@ -21,6 +24,8 @@ export interface Closing {
 export function encodeClosing(closing: Closing, seed: number, checksum: Checksum): Uint8Array {
   const bytes = new Uint8Array(closingBytes);
   const view = new DataView(bytes.buffer);
+  // The mark is a batch without records. Its header's `first` field holds the next sequence, so the log's oldest
+  // sequence goes into the body.
   setU64(view, batchHeaderBytes, closing.first);
   const header = new BatchHeader();
   header.kind = batchKinds.closed;

@@ -55,6 +55,7 @@ const segmentMagic = 0x314c4253;
 /** The ASCII bytes `SBB1`, with which every batch begins. */
 export const batchMagic = 0x31424253;
 const copyBytes = 64;
+/** Offset of the header's checksum, which also serves as the seed of the segment. */
 const seedAt = copyBytes - 4;
 
 /** Returns the first `segmentStart` bytes of a segment. */
@@ -148,6 +149,7 @@ export class BatchHeader {
     view.setUint8(at + 37, 0);
     view.setUint16(at + 38, this.flags, true);
     view.setUint32(at + 40, this.unsynced, true);
+    // Reserved.
     view.setUint32(at + 44, 0, true);
     view.setUint32(at + 48, this.bodyChecksum, true);
     view.setUint32(at + 52, checksum(bytesOf(view, at, at + 52), seed), true);

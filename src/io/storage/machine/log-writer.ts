@@ -75,6 +75,7 @@ export class LogWriter {
   readonly #options: WriterStart;
   readonly #pool: TargetPool;
   readonly #checksum: Checksum;
+  /** Tracks which segments have unsynced writes, and the sync that is in flight. */
   readonly #syncs: SyncPlan;
   /**
    * Complete batches that are not stored yet, oldest first. The first `#written` have been written, and the next
@@ -88,8 +89,8 @@ export class LogWriter {
   /** Buffer size for the next batch, adapted to the recent volume. */
   #openBytes = 1024;
   /**
-   * Batches from this sequence on are not written before `endTurn`, even if the disk is idle. `Infinity` if nothing is
-   * held.
+   * Records that nobody waits for can be *held* (see `hold`), so that many of them share one write. Batches from this
+   * sequence on are not written before `endTurn`, even if the disk is idle. `Infinity` if nothing is held.
    */
   #heldFrom = Infinity;
   #segment: WriterSegment | undefined;
@@ -105,8 +106,9 @@ export class LogWriter {
   #term: number;
   #timeMs: number;
   /**
-   * Set when the clock has jumped back: the previous time, and the segment that was current. The next segment header
-   * still gets that time, because it dates the records before it, and it may be the present clock that is wrong.
+   * Set when the wall clock has jumped back: the time before the jump, and the segment that was current. The creation
+   * time of the next segment is the upper bound for the age of all earlier records. It must stay at the old time, or
+   * those records could expire early if it is the new time that is wrong.
    */
   #beforeClockJump: { readonly timeMs: number; readonly segment: WriterSegment | undefined } | undefined;
   #next: number;
@@ -165,7 +167,8 @@ export class LogWriter {
 
   /** All records before this sequence survive a crash of the process. */
   get writtenNext(): number {
-    // A draft has no effect until it is synced and renamed, so only synced records count until then.
+    // `replaces` marks a draft. A draft has no effect until it is synced and renamed, so only synced records count
+    // until then.
     return this.#segment?.replaces === true ? this.#syncs.syncedNext : this.#writtenNext;
   }
 
@@ -295,10 +298,13 @@ export class LogWriter {
     this.#recover(out);
   }
 
+  /** Called by the driver when the write in flight has succeeded. */
   wrote(out: WriterEffects): void {
     this.#written += this.#writing;
     this.#writing = 0;
     this.#writtenNext = this.#queue[this.#written - 1]?.next ?? this.#writtenNext;
+    // A clock jump ends the segment in which it happened. Once a later segment has been written, its header has the old
+    // time, which can then be forgotten.
     if (this.#beforeClockJump !== undefined && this.#beforeClockJump.segment === this.#segment) this.endSegment();
     else this.#beforeClockJump = undefined;
     if (this.#segment !== undefined) this.#syncs.add(this.#segment, this.#writtenNext);
@@ -317,6 +323,7 @@ export class LogWriter {
     this.#recover(out);
   }
 
+  /** Called by the driver when the sync in flight has succeeded. */
   synced(out: WriterEffects): void {
     const safe = this.#syncs.finish();
     if (safe !== undefined && safe !== this.#segment) out.release(safe);
@@ -334,6 +341,8 @@ export class LogWriter {
     const segment = this.#syncs.fail();
     this.#pendingError ??= code;
     if (segment !== undefined) {
+      // Records that have left memory cannot be rewritten. Report that they may not survive a power failure, and stop
+      // waiting for their sync.
       const from = this.#syncs.syncedNext;
       const next = Math.min(segment.next, this.#firstInMemory());
       if (next > from) out.durabilityLost(from, next);
@@ -359,6 +368,7 @@ export class LogWriter {
     }
     this.#checkOpen();
     this.#setTime(wallMs);
+    // The 8 extra bytes leave room for padding.
     const target = this.#pool.take(Math.max(this.#openBytes, batchHeaderBytes + recordBytes + 8));
     const batch = new PendingBatch(target, this.#timeMs, this.#term);
     this.#open = batch;
@@ -386,6 +396,7 @@ export class LogWriter {
       this.#pool.release(batch.target);
       return;
     }
+    // Shrink the next buffer if this batch used less than a quarter of it.
     if (batch.bytes * 4 < this.#openBytes) this.#openBytes = Math.max(1024, this.#openBytes / 2);
     this.#enqueue(batch, this.#next - batch.count);
   }
@@ -465,10 +476,11 @@ export class LogWriter {
     return this.#syncs.syncedNext > this.#generationFirst;
   }
 
+  /** Advances `storedNext` after a write or sync, and frees the batches that are now stored. */
   #advance(out: WriterEffects): void {
     const requiresSync = this.#options.durability === 'synced' || !this.#isGenerationSynced();
     this.#storedNext = Math.max(this.#storedNext, requiresSync ? this.#syncs.syncedNext : this.#writtenNext);
-    // Otherwise a later record would be acknowledged before it is written.
+    // If `storedNext` ran ahead of `next`, a later record would be acknowledged before it is written.
     invariant(this.#storedNext <= this.#next, 'that only appended records count as stored');
     let stored = 0;
     while (stored < this.#written && must(this.#queue[stored], 'a batch').next <= this.#storedNext) stored += 1;

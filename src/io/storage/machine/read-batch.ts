@@ -40,6 +40,7 @@ export function readBatch(header: BatchHeader, body: Uint8Array, range: Requeste
  * the sequences do not map one-to-one.
  */
 function readOrigin(body: Uint8Array, header: BatchHeader, first: number, next: number): BatchOrigin {
+  // Layout: log id (16 bytes), generation (4), `lost` flag (4), first sequence (8), next sequence (8).
   const view = new DataView(body.buffer, body.byteOffset, originBytes);
   const [originFirst, originNext] = [getU64(view, 24), getU64(view, 32)];
   const isWhole = originNext - originFirst === header.count;

@@ -16,6 +16,8 @@ export class RecentBytes {
   add(at: number, parts: readonly Uint8Array[]): void {
     const length = parts.reduce((sum, part) => sum + part.length, 0);
     if (length > writeBytesMax) return;
+    // Restart the cache at this write if it is not contiguous with the cached bytes or does not fit. The buffer grows
+    // to hold several writes of this size.
     if (at !== this.#end || at + length - this.#start > this.#bytes.length) {
       if (this.#bytes.length < 4 * length) this.#bytes = new Uint8Array(Math.min(8 * length, 4 * writeBytesMax));
       this.#start = at;

@@ -4,8 +4,13 @@ import type { RecordBatch } from '../log.js';
 import { recordHeadBytes, removedMark, writeRemoved } from './record-writer.js';
 
 /**
- * Iterates over the records of a batch without allocating an object for each. After `open`, every `move` that returns
- * true loads the next record's fields into the cursor. The bytes are those of the batch, not a copy.
+ * Iterates over the records of a log batch without allocating an object for each. After `open`, every `move` that
+ * returns true loads the next record's fields into the cursor. The bytes are those of the batch, not a copy.
+ *
+ * A record is a 12-byte header followed by its topic, headers and value. The header holds the value length (offset 0),
+ * the time relative to the batch (4), the topic length (8) and the headers length (10). Compaction replaces consecutive
+ * records with a *mark*: a bare header whose topic length is `removedMark` and whose value length is the number of
+ * removed records.
  */
 export class RecordCursor {
   /** The body of the batch, into which the cursor's offsets point. */
@@ -141,6 +146,7 @@ export function sliceRecords(body: Uint8Array, from: number, to: number): Uint8A
   const start = findRecord(body, from);
   const end = findRecord(body, to);
   if (start.index === from && end.index === to) return body.subarray(start.at, end.at);
+  // The whole range lies inside one mark.
   if (start.at >= end.at) return removedRecords(to - from);
   const isEndCut = end.index > to;
   const middle = body.subarray(start.at, isEndCut ? end.at - recordHeadBytes : end.at);
@@ -186,6 +192,8 @@ class StringCache {
     const lengthBytes = end - start;
     if (lengthBytes < 4 || lengthBytes > cachedBytesMax) return sliceToText(bytes, start, end);
     let hash = lengthBytes;
+    // A multiplicative hash over 4-byte words. Its top bits select the slot, and a colliding string replaces the old
+    // one.
     for (let at = start; at < end; at += 4) hash = Math.imul(hash ^ (hash >>> 15) ^ wordAt(view, at, end), 0x2c1b3c6d);
     const slot = hash >>> (32 - slotBits);
     this.#known ??= Array.from({ length: 2 ** slotBits }, () => undefined);
@@ -204,6 +212,7 @@ const cachedBytesMax = 128;
 /** The topic cache that all cursors share. */
 const topicCache = new StringCache();
 
+/** Reads the word at `at`, or the last four bytes before `end` if fewer than four remain. */
 function wordAt(view: DataView, at: number, end: number): number {
   return view.getInt32(Math.min(at, end - 4), true);
 }

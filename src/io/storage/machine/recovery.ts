@@ -32,8 +32,8 @@ export interface SegmentEnd {
    */
   readonly hasOrigins?: boolean;
   /**
-   * The latest timestamp from this node's own clock: that of the file's header, a closing mark, or a batch without an
-   * origin.
+   * The latest timestamp from this node's own clock: that of the file's header, of a closing mark (the entry that a
+   * clean close appends), or of a batch that was not copied from another log.
    */
   readonly ownMs?: number;
   /** Number of bytes after the last readable batch. */
@@ -93,7 +93,8 @@ export class SegmentScan {
       life,
       term,
       timeMs,
-      // Use the absolute value, because a file that ends within its header cannot be appended to either.
+      // The difference is negative if the file ends within its header. That must count as unreadable bytes too, because
+      // nothing can be appended to such a file.
       restBytes: Math.abs(fileBytes - goodEnd),
     };
   }
@@ -136,14 +137,16 @@ export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): 
     0,
     ends.findLastIndex(({ hasRecords }) => hasRecords),
   );
+  // If a segment ends before the next one begins, the sequences in between are a gap too.
   const gaps = ends.slice(0, lastIndex + 1).flatMap((end, index) => {
     const isShort = index < lastIndex && end.next < end.limit;
     return isShort ? end.gaps.concat({ first: end.next, next: end.limit }) : end.gaps;
   });
   const synced = Math.max(...ends.map((end) => end.synced));
   const cut = cutsUnsynced ? gaps.find((gap) => gap.next > synced) : undefined;
-  // A gap may begin in the synced part. Cut its unsynced rest now, or the next open would cut records that this one has
-  // exposed.
+  // A gap may begin before `synced` and reach beyond it. The log is then truncated at `synced`: the earlier part stays
+  // as ordinary corruption. It must be truncated now, or the next open would cut off records that readers have seen by
+  // then.
   const next = cut === undefined ? (ends[lastIndex]?.next ?? 1) : Math.max(cut.first, synced);
   const restBytes = ends.slice(lastIndex).reduce((sum, end) => sum + end.restBytes, 0);
   const last = ends.at(-1);
@@ -154,6 +157,7 @@ export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): 
     timeMs: Math.max(...ends.map((end) => end.timeMs)),
     ownMs: Math.max(...ends.map((end) => end.ownMs ?? 0)),
     synced: Math.min(synced, next),
+    // A truncation must be reported as a loss even if no unreadable bytes follow the last batch, hence at least 1.
     lostBytes: cut === undefined ? restBytes : Math.max(1, restBytes),
     canContinue: cut === undefined && restBytes === 0 && last?.next === next,
     damaged: gaps.filter(({ first }) => first < next),

@@ -19,6 +19,7 @@ interface RemovedRun {
  */
 export class SegmentRewriter {
   readonly name: string;
+  /** Numbers of records that were retained and removed so far. */
   kept = 0;
   removed = 0;
   readonly #segment: WriterSegment;
@@ -44,6 +45,7 @@ export class SegmentRewriter {
     const { body, kept, removed } = removeRecords(batch, this.#isNeeded);
     this.kept += kept;
     this.removed += removed;
+    // A batch with an origin is written separately even if it is empty, so that its origin is preserved.
     if (kept > 0 || batch.origin !== undefined) return [...this.finish(), this.#seal(batch, { ...batch, body })];
     const run = this.#run;
     const isSameRun = run?.next === batch.first && run.batch.life === batch.life && run.batch.term === batch.term;

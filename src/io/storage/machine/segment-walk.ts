@@ -19,7 +19,10 @@ export interface FileWindow {
   readonly isEnd: boolean;
 }
 
-/** The starting state of a walk. `life` is the lowest generation to accept. */
+/**
+ * The starting state of a walk. `seed` initializes the checksums of the segment's batch headers. `life` is the lowest
+ * generation to accept; a log's generation grows whenever it is opened, truncated or recovers from a disk error.
+ */
 export interface WalkStart {
   readonly seed: number;
   /** File offset at which to start. */
@@ -41,8 +44,9 @@ export interface WalkStart {
 export type WalkStep = 'batch' | 'gap' | 'more' | 'end';
 
 /**
- * Parses the batches of one segment, without I/O. The caller reads windows of the file and calls `step` until it
- * returns `more` or `end`. Recovery and readers use the same walk, so they agree on what a file contains.
+ * Parses the batches of one segment (a file of a log), without I/O. The caller reads windows of the file and calls
+ * `step` until it returns `more` or `end`. Recovery and readers use the same walk, so they agree on what a file
+ * contains.
  *
  * After corruption, the walk searches for the next valid header whose sequence and generation are not lower than
  * before. It reports the skipped sequences as a gap, so `expected` never decreases.
@@ -142,7 +146,7 @@ export class SegmentWalk {
 
   /**
    * Handles the valid batch at `offset`. If there is a gap before it, reports that first, and the batch on the next
-   * step.
+   * step. Returns `undefined` for a batch without records (the mark of a clean close), which the walk skips.
    */
   #take(offset: number): WalkStep | undefined {
     const { header } = this;
@@ -156,6 +160,7 @@ export class SegmentWalk {
     this.term = header.term;
     this.timeMs = Math.max(this.timeMs, header.timeMs);
     if ((header.flags & batchFlags.origin) === 0) this.ownMs = Math.max(this.ownMs, header.timeMs);
+    // `unsynced` is the number of records before this batch that were not yet synced when it was written.
     this.#synced = Math.max(this.#synced, header.first - header.unsynced);
     this.#at += header.totalBytes;
     this.#goodEnd = this.#at;

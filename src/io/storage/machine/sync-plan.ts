@@ -51,6 +51,7 @@ export class SyncPlan {
     const segment = this.#running;
     this.#running = undefined;
     this.#syncedNext = Math.max(this.#syncedNext, this.#runningTo);
+    // If the segment was written to during the sync, it needs another one.
     if (segment === undefined || segment.next !== this.#runningTo) return undefined;
     this.#forget(segment);
     return segment;
@@ -69,6 +70,7 @@ export class SyncPlan {
    * sync. The others need one only for their older records.
    */
   cut(first: number): readonly WriterSegment[] {
+    // A segment needs no sync if all its records will be rewritten, or if everything before `first` is synced already.
     const obsolete = this.#unsynced.filter((segment) => segment.first >= first || first <= this.#syncedNext);
     this.#unsynced = this.#unsynced.filter((segment) => !obsolete.includes(segment));
     for (const segment of this.#unsynced) segment.next = Math.min(segment.next, first);

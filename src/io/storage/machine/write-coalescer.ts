@@ -2,8 +2,8 @@
 export const writeTickMs = 40;
 
 /**
- * Number of event loop turns with such records, within one tick, from which writes are deferred. With fewer, deferring
- * would save little.
+ * Writes are deferred once this many event loop turns within one tick have appended records that no caller waits for.
+ * With fewer, deferring would save little.
  */
 const denseTurns = 4;
 const backoffMaxMs = 2000;
@@ -18,6 +18,7 @@ const backoffMaxMs = 2000;
  */
 export class WriteCoalescer {
   #isDeferring = false;
+  /** Start of the current counting window, one tick long, in which `#turnCount` turns have appended records. */
   #countFromMs = -Infinity;
   #turnCount = 0;
   #lastMs = 0;
@@ -57,7 +58,8 @@ export class WriteCoalescer {
       this.#tickCount += 1;
       return true;
     }
-    // Reset the backoff only after two good ticks, because the first can come too soon to prove anything.
+    // Reset the backoff only if records kept arriving for at least two ticks. The first tick can follow the start of
+    // deferring so closely that even a stalled publisher passes its test.
     this.#backoffMs = this.#tickCount > 1 ? 0 : Math.min(backoffMaxMs, Math.max(writeTickMs, 4 * this.#backoffMs));
     this.#backoffUntilMs = dueMs + this.#backoffMs;
     this.#isDeferring = false;

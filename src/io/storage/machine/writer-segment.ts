@@ -37,6 +37,7 @@ export class WriterSegment {
   /** Creates the state for a file that does not exist yet. */
   static create(header: SegmentHeader, checksum: Checksum): WriterSegment {
     const bytes = encodeSegmentHeader(header, checksum);
+    // The header's checksum is stored at offset 60.
     const seed = new DataView(bytes.buffer).getUint32(60, true);
     const { first, life } = header;
     const segment = new WriterSegment({ name: segmentName(first, life), first, life }, seed, 0, first);

@@ -52,8 +52,8 @@ export class LengthMark {
   }
 
   /**
-   * Updates the mark. Never rejects, because an old mark is still a valid lower bound. As a side effect, it stores
-   * changes that a full disk rejected and that have not been rewritten since.
+   * Updates the mark. Never rejects, because an old mark is still a valid lower bound. It flushes the store first,
+   * which also retries changes that a full disk has rejected.
    */
   mark(): Promise<void> {
     this.#marking = this.#marking
@@ -72,16 +72,18 @@ export class LengthMark {
   #markLater(): void {
     const { clock } = this.#deps;
     this.#cancelTimer = clock.setTimer(after(clock.now(), markEveryMs), () => {
+      // `stop` clears `#cancelTimer`, so no new timer is set after it.
       void this.mark().then(() => this.#cancelTimer && this.#markLater());
     });
   }
 
   async #write(): Promise<void> {
     const { files, log, state } = this.#deps;
-    // Flush first: a mark beyond the log's end is the only evidence of a loss until the store has recorded the
-    // corruption.
+    // Flush the store before overwriting the mark. If the log lost records, the old mark is the only evidence of that
+    // until the store's own record of the corruption is on disk.
     await state.stored();
     const { end } = log;
+    // An empty log ends at 1, and needs no mark.
     if (end === Math.max(1, this.#marked)) return;
     const draft = `${markFile}.new`;
     await files.remove(draft);

@@ -43,8 +43,8 @@ export class LogStateStore implements StateStore, TableOwner {
   /** The tables that have keys. */
   readonly #tables = new Map<string, MemoryTable>();
   /**
-   * Weak references to all tables. An empty table exists only while a caller holds it, because each deleted rule leaves
-   * one behind for each of its slots.
+   * Weak references to all tables, so that `table` returns the same object each time. An empty table is freed once no
+   * caller holds it. Otherwise the many tables of deleted rules would leak.
    */
   readonly #weakTables = new Map<string, WeakRef<MemoryTable>>();
   readonly #finalizer = new FinalizationRegistry<string>((name) => {
@@ -82,13 +82,17 @@ export class LogStateStore implements StateStore, TableOwner {
     while (reader.position < log.end) gaps.push(...store.#replay(await reader.next(readBytes)));
     reader.close();
     const record = store.#corruptionRecord;
+    // A loss is new if the log is shorter than it once was, or has a gap that no earlier opening has recorded.
     const gap = log.next < reached ? { first: log.next, next: reached } : gaps.find((one) => !isKnownGap(record, one));
     if (gap !== undefined) store.#loss = `records ${gap.first} to ${gap.next - 1} of the state log cannot be read`;
     if (gap !== undefined || log.loss !== undefined) await store.#recordCorruption(gaps);
     return store;
   }
 
-  /** Describes what this opening found to be definitely missing. An incomplete end alone does not count. */
+  /**
+   * Describes the records that were definitely missing when the store was opened this time. An incomplete last write
+   * alone does not count.
+   */
   get loss(): string | undefined {
     return this.#loss;
   }
@@ -204,8 +208,8 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   /**
-   * Whether a change needs free disk space, and may not use the reserve. Deletions never do, or nothing could be
-   * deleted from a nearly full disk.
+   * Whether a change must be rejected when the disk is nearly full, instead of using the space that is held in reserve.
+   * Deletions are never rejected, or space could not be freed.
    */
   #needsSpace(table: string, key: string, value: Uint8Array | undefined): boolean {
     return value !== undefined && !(this.#log.isDiskFull && this.usesReserve?.(table, key) === true);
@@ -268,12 +272,12 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   /**
-   * Stores the corruption record. It is registered as a dropped change, so `#prepare` writes it before any later
-   * change.
+   * Stores the corruption record. It is applied with the log's next sequence, so it looks like a change that the log
+   * has dropped, and `#prepare` writes it before any later change.
    */
   async #recordCorruption(gaps: readonly SequenceRange[]): Promise<void> {
-    // The id is a hash, not a counter: the corruption may have destroyed the previous id, and other nodes send rows
-    // with their own ids.
+    // The id is a hash of the log's id and generation, not a counter. The corruption may have destroyed the previous
+    // id, and the id must differ from those in data that is replicated from other nodes.
     const id = 1 + hashText(`${this.#log.id} ${this.#log.life}`);
     this.#apply(internalTable, corruptionKey, encodeCorruptionRecord({ id, gaps }), this.#log.next);
     try {
@@ -316,6 +320,7 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#prepare();
     eachRecord(batches, (sequence, bytes) => {
       readChanges(bytes, (table, key) => {
+        // The value is live if this record is still the latest one for its key.
         if (this.#tables.get(table)?.values.get(key)?.sequence === sequence) this.#writeAgain(table, key, 'reserve');
       });
     });
@@ -334,6 +339,7 @@ export class LogStateStore implements StateStore, TableOwner {
         this.#prepare();
         this.#writeAgain(table, key, space);
         bytes += recordBytes(table, key, length);
+        // After every `readBytes`, wait for the disk, so that the log is not overloaded.
         if (bytes < readBytes) continue;
         bytes = 0;
         await this.stored();

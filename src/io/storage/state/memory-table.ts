@@ -51,7 +51,10 @@ export class MemoryTable implements StateTable {
   }
 }
 
-/** Approximate size of one value in the log, or 0 for a missing value. */
+/**
+ * Approximate size of one value in the log, or 0 for a missing value. The 20 bytes estimate the record header and
+ * length prefixes.
+ */
 export function recordBytes(table: string, key: string, valueBytes: number | undefined): number {
   return valueBytes === undefined ? 0 : 20 + table.length + key.length + valueBytes;
 }

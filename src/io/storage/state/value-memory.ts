@@ -18,6 +18,7 @@ interface ValueBlock {
   /** The live values in this block. `usedBytes` is the sum of their lengths. */
   readonly values: StoredValue[];
   usedBytes: number;
+  /** Offset at which the next value is written. */
   end: number;
 }
 
@@ -63,8 +64,8 @@ export class ValueMemory {
   }
 
   /**
-   * Returns a block for a moved value. If the old block is sparse, its values fill less than half of the new one, so
-   * this value still fits.
+   * Returns a block with room for a moved value. Replacing a full block may evacuate that block into its successor.
+   * Those values take less than half a block, so this value still fits.
    */
   #openMoved(length: number): ValueBlock {
     const block = this.#moved;
@@ -104,4 +105,5 @@ function append(block: ValueBlock, stored: StoredValue, value: Uint8Array): void
 }
 
 const blockBytes = 0x1_0000;
+/** A larger value gets a block of its own. */
 const largeBytes = 0x2000;

@@ -34,9 +34,9 @@ const causeMessages: Readonly<Record<DegradationCause, { readonly fault: string;
  * Tracks the degraded nodes: those that work, but would delay everybody who waits for them, because they have a slow
  * disk or were just partitioned. Placement and streams then prefer other nodes as replicas.
  *
- * Each node judges itself, and publishes the result in a row of the shared table `placement`. The row is only a hint
- * for the choice of replicas. No guarantee about data depends on it, so it may be late, wrong, or unknown to an earlier
- * release.
+ * Each node evaluates itself, and publishes the result as a row of the shared table `placement`, a set of key-value
+ * rows that each node announces to its peers. The row is only a hint for the choice of replicas. No guarantee about
+ * data depends on it, so it may be late, wrong, or unknown to an earlier release.
  */
 export class DegradedNodes {
   readonly #host: FeatureHost;
@@ -51,16 +51,16 @@ export class DegradedNodes {
   }
 
   /**
-   * Checks whether this node is degraded. Features with strict data call it in their ticks, so a node without such data
-   * needs no timer.
+   * Checks whether this node is degraded. Features with strict (strongly consistent) data call it from their periodic
+   * timers, so a node without such data needs no timer.
    */
   check(): void {
     const { environment, stopRequested } = this.#host;
     const now = environment.clock.now();
     if (now - this.#checkedAt >= checkIntervalMs / 2) this.#judge(now);
     if (this.#own.cause === undefined || this.#isCheckScheduled || stopRequested.cancelled) return;
-    // While degraded, use a timer: the others may take all data away from this node, and then no tick would see it
-    // recover.
+    // While degraded, use a timer of its own. The other nodes may take all data away from this one, and then no feature
+    // would call `check` and notice the recovery.
     this.#isCheckScheduled = true;
     const unlisten = stopRequested.listen(
       atGrid(environment.clock, checkIntervalMs, () => {
@@ -81,8 +81,8 @@ export class DegradedNodes {
   }
 
   /**
-   * The degraded nodes among the possible replicas. Empty unless the healthy ones are a majority and are still spread
-   * over hosts and zones.
+   * The degraded nodes that should not be chosen as replicas, out of the candidates from `listReplicas`. Empty unless
+   * the healthy candidates are a majority and are still spread over hosts and zones.
    */
   findAvoided(listReplicas: () => readonly string[]): readonly string[] {
     const degraded = this.list();
@@ -93,9 +93,10 @@ export class DegradedNodes {
   }
 
   /**
-   * True if another node should hand over its data, but cannot because its link is silent. That applies if it is
-   * degraded, or if gossip still reaches it while the link has long been stuck, so that its `degraded` row cannot
-   * arrive. It does not apply to a node whose process is merely blocked.
+   * True if another node should hand over its data, but cannot because its link to this node is silent. That is so in
+   * two cases: the node is known to be degraded, or its link has been stuck for `stuckLinkMs` while gossip still
+   * reaches it, so that its `degraded` row cannot arrive. It is false for a node whose process is merely blocked, and
+   * whenever this node is degraded itself.
    */
   isUnresponsive(name: string): boolean {
     const { links, membership } = this.#host.clusterParts;
@@ -117,6 +118,7 @@ export class DegradedNodes {
   #judge(now: MonotonicMs): void {
     const { storage, clusterParts } = this.#host;
     const { cause } = this.#own;
+    // How long each peer has been silent. Silence from all of them means that this node is cut off.
     const silencesMs = clusterParts.links.measureSilence(probePeersMs);
     this.#checkedAt = now;
     const speed = storage?.readSpeed?.() ?? { slowSyncs: 0, syncMs: 0 };
@@ -126,6 +128,10 @@ export class DegradedNodes {
     this.#updateWarning();
   }
 
+  /**
+   * The disk sync times that the other storage nodes have announced, or 0 for none, against which this node's is
+   * compared.
+   */
   #listPeerSyncsMs(): readonly number[] {
     const { clusterParts } = this.#host;
     return findStoringMembers(clusterParts).map((name) => {

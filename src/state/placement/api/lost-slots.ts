@@ -1,7 +1,7 @@
 /**
- * Shows what `scalebus lose` would cost. The keys of a strict role, such as one type of objects, are grouped into
- * slots, and the registry lists the in-sync replicas of each slot under `claimsPath/ROLE/slots/N`. Entries older than
- * the role's `ended` key are void.
+ * Shows what data `scalebus lose`, which declares nodes permanently lost, would cost. The keys of a strict (strongly
+ * consistent) role, such as one type of objects, are grouped into slots, and the registry lists the in-sync replicas of
+ * each slot under `claimsPath/ROLE/slots/N`. Entries older than the role's `ended` key are void.
  */
 import type { Registry } from '../../registry/api.js';
 import { claimsPath, jsonToClaim } from '../claim-json.js';

@@ -21,6 +21,7 @@ const movedBytesPerWrite = 262_144;
  */
 export class RetainedRecords {
   readonly #state: StateStore;
+  /** Knows the grace periods and rollbacks of resources. `isUndone` says whether a rollback has reverted a revision. */
   readonly #owners: DataOwners;
 
   constructor(state: StateStore, owners: DataOwners) {
@@ -35,6 +36,7 @@ export class RetainedRecords {
   retainRole(role: string): boolean {
     const revision = this.#listRetainedRevisions(roleToOwner(role)).at(-1);
     if (revision === undefined) return false;
+    // `exempt` writes are accepted even by a full store.
     this.#state.write([{ table: headTableOf(role), key: retainedKey, value: textToBytes(`${revision}`) }], 'exempt');
     return true;
   }
@@ -53,6 +55,8 @@ export class RetainedRecords {
     const [id, ended, heads] = [roleToOwner(role), this.#findRevision(role), headTableOf(role)];
     if (ended === undefined) return;
     if (this.isHidden(role)) return this.#archive(role, ended);
+    // A rollback has restored the role. If it also reverted an earlier revision whose tables were archived, those are
+    // the ones to restore, and the current tables are archived in their place.
     const isRestored = (revision: number): boolean =>
       revision < ended &&
       this.#owners.isUndone(id, revision) &&
@@ -96,6 +100,8 @@ export class RetainedRecords {
       if (role !== undefined) {
         while (this.#isExpired(role) && this.#deleteSome(listRoleTables(this.#state, role))) yield;
       }
+      // Archived tables are named `spared/<revision>/<table>` for a whole role, or `spared/<revision>.<slot>/<resource
+      // id>` for single records.
       const [, revision, rest] = /^spared\/(\d+)(?:\.\d+)?\/(.+)$/.exec(table) ?? [];
       const archivedRole = tableToRole(rest ?? '');
       const id = archivedRole === undefined ? rest : roleToOwner(archivedRole);
@@ -112,6 +118,7 @@ export class RetainedRecords {
   }
 
   #move(from: string, to: string): void {
+    // A head table is moved in a single write, so that a crash cannot separate it from its mark.
     const bytesMax = [from, to].some((table) => table.startsWith(headTableOf(''))) ? Infinity : movedBytesPerWrite;
     while (this.#state.table(from).size > 0) {
       const changes = [];

@@ -27,6 +27,7 @@ export async function searchRoles(
   const start = headTableOf('');
   const stored = listTables(host).flatMap((table) => (table.startsWith(start) ? table.slice(start.length) : []));
   for (const role of new Set([...stored, ...listJoined(host)])) {
+    // Reports one finding with its description, its tenant, and a function that deletes it.
     search.shared(what, tenantOf(role), () => eraseStored(host, role));
   }
   const keys = host.api(registry);
@@ -43,8 +44,10 @@ export function* readStoredRecords({ storage }: FeatureHost, role: string): Gene
   const { state } = storage;
   const format = new StoredFormat(role);
   for (const table of Array.from(state.tables())) {
+    // The record tables of a role are named `placement/<slot>.<digit>/<role>`.
     if (/^placement\/\d+\.\d\/(.*)$/s.exec(table)?.[1] !== role) continue;
     for (const [key, bytes] of state.table(table).entries()) {
+      // A value that is the same in every slot is stored only once, in a separate table.
       const value = format.isShared(bytes)
         ? state.table(format.sharedTable).get(key)
         : format.readRecord(bytes, undefined).value;

@@ -23,7 +23,10 @@ export class RoleSuccession {
   readonly #roleKey: string;
   readonly #requestKey: string;
 
-  /** `table` is the placement table. */
+  /**
+   * `table` is the placement table, in which each node announces key-value rows to its peers, such as one for each role
+   * that it has joined.
+   */
   constructor(table: SharedTable, role: string) {
     this.#table = table;
     this.#roleKey = roleKey(role);

@@ -14,8 +14,8 @@ export function headTableOf(role: string): string {
 }
 
 /**
- * Calls `listener` now if another node has joined a role, and whenever a node writes its row for the role. `table` is the
- * placement table.
+ * Calls `listener` now if another node has joined a role, and whenever a node writes its row for the role. `table` is
+ * the placement table, in which each node announces its roles to its peers.
  */
 export function watchRole(table: SharedTable, role: string, listener: () => void): Unlisten {
   const key = roleKey(role);

@@ -23,6 +23,8 @@ export function findAwaitedReplicas(
   { entry, joined, promises }: Takeover,
   all: readonly Source[],
 ): readonly string[] {
+  // `entry` is the slot's claim in the registry. It lists the replicas (`holders`), the epoch (start number) that each
+  // had then, and the term in which they were listed. Claims of earlier releases have no epochs, and cannot be checked.
   if (entry?.epochs === undefined || outsiders === undefined) return [];
   const { holders: replicas, epochs, listedIn } = entry;
   const responded = all.filter(([node, history]) => isReplica(entry, node, history));
@@ -32,14 +34,19 @@ export function findAwaitedReplicas(
     view.findEpoch(node) === epochs[replicas.indexOf(node)] || (newest?.term.counter ?? 0) > listedIn;
   if (responded.length === 0 || responded.some(isUpToDate)) return [];
   const hasRole = (node: string): boolean => peers.has(node) && view.present.has(node);
+  // A *promise* is a node's consent to the takeover, with its history. An empty history is reliable only if the node
+  // has had the role since the takeover began (`joined`), and so has read its disk.
   const isSeen = (node: string): boolean =>
     promises.get(node)?.newest !== undefined || (promises.has(node) && joined.includes(node) && hasRole(node));
   const unseen = replicas.filter((node) => node !== self && !isSeen(node));
   if (unseen.length === 0) return [];
-  // A replica may have restarted with a program that never joins the role.
+  // A replica may have restarted with a program that never joins the role. Query such outsiders for the newest change
+  // on their disks, and remember the responses in case they restart again.
   const outside = outsiders.endsOf(slot.index, now);
   for (const [node, end] of outside) if (end !== undefined) (slot.outsideEnds ??= new Map()).set(node, end);
   const ahead = findAhead(new Map([...(slot.outsideEnds ?? []), ...outside]), responded);
   const isOutnumbered = 2 * responded.length < replicas.length;
+  // Wait for a replica that may be ahead. Also wait for one that is not an outsider, if it runs the role or if most
+  // replicas are missing.
   return unseen.filter((node) => ahead.includes(node) || (!outside.has(node) && (isOutnumbered || hasRole(node))));
 }

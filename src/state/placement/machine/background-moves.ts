@@ -42,6 +42,7 @@ export class BackgroundMoves {
   tick(): void {
     const { now, limits } = this.#context;
     for (const slot of this.#running) if (this.#isDone(slot)) this.#running.delete(slot);
+    // `askBehindMs` is the time after which the follower of a background slot counts as silent.
     this.#isStuck ||= this.#running.size > 0 && now - this.#startedAt > limits.askBehindMs;
     if (this.#isStuck || this.#running.size === 0) this.#startBatch();
     if (this.#waiting.size === 0) this.#isStuck = false;
@@ -68,7 +69,11 @@ export class BackgroundMoves {
     }
   }
 
-  /** True if the slot is reconciled on this node, its next owner has started, or calls use it now. */
+  /**
+   * True if the slot's move needs no further waiting: it is no longer a background slot, it is still owned here and has
+   * the right followers (it is *reconciled*), or it was handed over and this node now follows the new owner or has
+   * nothing of it.
+   */
   #isDone(slot: SlotState): boolean {
     const { ownership, following, contents } = slot;
     if (!this.#context.isBackground(slot)) return true;

@@ -8,9 +8,10 @@ import type { Term } from './term.js';
  * The nodes that take part in placement, as this node sees them and as they see each other, and the leases that this
  * node has granted them. Both keep a slot (a group of keys) from getting two owners.
  *
- * A node is *present* while this one sees it as alive or suspect. A new owner needs the *promise* (consent) of every
- * node in its own view and in the views of those that respond, because a node that only one of them still sees may be
- * the owner. A *lease* is this node's assurance to an owner that it will give no such promise for a short time.
+ * A node is *present* while this one sees it as alive or suspect. Its *epoch* grows with each restart. A new owner
+ * needs the *promise* (consent) of every node in its own view and in the views of those that respond, because a node
+ * that only one of them still sees may be the owner. A *lease* is this node's assurance to an owner that it will give
+ * no such promise for a short time: `leaseMs`, or `replicaLeaseMs` for strict slots, which must never have two owners.
  */
 export class ClusterView {
   readonly self: NodeId;
@@ -27,11 +28,14 @@ export class ClusterView {
   #everyone: ReadonlySet<string> | undefined;
   /** The nodes that each present node has reported seeing. */
   readonly #views = new Map<string, ReadonlySet<string>>();
-  /** When this node last granted a lease to each node, by name. */
+  /** When this node last granted a lease to each node, in any epoch. Used for the short leases in `hasOpenLease`. */
   readonly #leases = new Map<string, MonotonicMs>();
   /** When this node last granted a lease to the current epoch of each present node. */
   readonly #grantedAt = new Map<string, MonotonicMs>();
-  /** When this node last granted a lease to the most recent ended epoch of each node. */
+  /**
+   * When this node last granted a lease to the most recent ended epoch of each node. Used for the leases of strict
+   * slots in `hasOusted`.
+   */
   readonly #grantedToEndedAt = new Map<string, MonotonicMs>();
   readonly #startedAt: MonotonicMs;
 
@@ -58,6 +62,10 @@ export class ClusterView {
     return this.#everyone;
   }
 
+  /**
+   * Replaces the set of present nodes. Nodes that have vanished or restarted are remembered for as long as their leases
+   * matter.
+   */
   setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
     for (const [node, { untilMs }] of this.#removed) if (untilMs + leaseMs < now) this.#removed.delete(node);
     for (const [node, grantedAt] of this.#grantedToEndedAt) {
@@ -69,6 +77,7 @@ export class ClusterView {
         this.#grantedToEndedAt.set(node, grantedAt);
         this.#grantedAt.delete(node);
       }
+      // If it returns, it is refused leases for long enough that its own lease becomes stale.
       if (!nodes.has(node)) this.#removed.set(node, { epoch, untilMs: now + 2 * leaseMs + leaseGraceMs });
     }
     for (const node of this.#seenSince.keys()) if (!nodes.has(node)) this.#seenSince.delete(node);

@@ -20,7 +20,9 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   let number = ownership.stored;
   if (strict !== undefined) number = Math.min(number, heldByAll(context, ownership, strict));
   else if (!isSingle) number = Math.min(number, heldByFollowers(context, ownership));
+  // Until the view of the cluster is ready, this node may only seem to be alone.
   else if (context.settings.copies > 1 && !context.view.isReady) return;
+  // `isStale` means that another node may have replaced this owner without its knowledge.
   if (number <= ownership.confirmed || context.isStale) return;
   assertHeld(ownership, number, isSingle);
   ownership.confirmed = number;
@@ -123,6 +125,7 @@ function isAlone({ settings, ranking, self }: RoleContext, { followers }: Owners
  * a second one is needed too, unless that is silent or still being filled.
  */
 function heldByFollowers(context: RoleContext, { followers }: Ownership): number {
+  // Fast path for a single follower. A retiring follower is being replaced, and its acknowledgements do not count.
   const { only } = followers;
   if (only?.isRetiring === false && isApart(context, only.node)) return only.held;
   let [first, second, apart, responsive] = [-1, -1, -1, 0];
@@ -147,6 +150,7 @@ function heldByAll(
   strict: StrictOwnership,
 ): number {
   const { entry, listed, proposed } = strict;
+  // Nothing is confirmed either if the registry session in which this node claimed the slot has ended.
   if (listed.length === 0 || ledger?.session !== entry.session) return -1;
   let number = Number.POSITIVE_INFINITY;
   for (const { held } of listed) number = Math.min(number, held);

@@ -45,8 +45,10 @@ export class Degradation {
   cause: DegradationCause | undefined;
   #slowSyncs = 0;
   #updatedAt = Number.NEGATIVE_INFINITY;
+  /** Since when this process has run without a pause. Silence before then does not count. */
   #runningSince = 0;
   #unhealthyAt = Number.NEGATIVE_INFINITY;
+  /** How often the problem has returned soon after a recovery, for the backoff. */
   #relapses = 0;
 
   /** Called at least twice a second. */
@@ -67,8 +69,8 @@ export class Degradation {
     { slowSyncs, syncMs, listPeerSyncsMs, silencesMs }: Symptoms,
     now: MonotonicMs,
   ): DegradationCause | undefined {
-    // A single silent peer may itself be the problem. But a long partition ends the links, so `cut-off` lasts until
-    // something is received from a peer.
+    // With only one peer, its silence may be that peer's fault, so two are required. Once cut off, the node stays so
+    // even with fewer, because a long partition closes the links. It ends when something is received from a peer.
     const isSignificant = silencesMs.length >= 2 || this.cause === 'cut-off';
     if (isSignificant && Math.min(now - this.#runningSince, ...silencesMs) >= cutOffMs) return 'cut-off';
     if (slowSyncs === this.#slowSyncs) return undefined;

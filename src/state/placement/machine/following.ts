@@ -32,14 +32,20 @@ export class Followings {
     invariant(compareTerms(slot.promised ?? term, term) <= 0, 'no owner of an older term than the promised one');
     const known = slot.following;
     const knownAttempt = known !== undefined && compareTerms(known.term, term) === 0 ? known.attempt : 0;
+    // Ignore an outdated attempt. A repeated one keeps its state, and only gets the response again.
     if (knownAttempt > attempt) return;
     if (knownAttempt < attempt) slot.following = { owner, term, attempt, incoming: undefined, isLive: false };
+    // Refuse older terms from now on, and postpone this node's own takeover and its next report to the owner.
     slot.promised = term;
     slot.takeoverAt = now + limits.backOffMs;
     slot.offerAt = now + limits.copyOfferMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
   }
 
+  /**
+   * Handles one chunk of a transfer. The last chunk replaces the slot's records, and makes this node a live follower.
+   * With `keep`, the owner says that this node already has all records.
+   */
   onRecords(slot: SlotState, following: Following, message: RecordsMessage): void {
     const { attempt, index, history, number, keep } = message;
     if (index === 0) following.incoming = { attempt, records: new Map(), nextIndex: 0, number };
@@ -59,6 +65,10 @@ export class Followings {
     this.#sendHeld(slot, following);
   }
 
+  /**
+   * Handles changes that are numbered from `from` on. A live follower applies and acknowledges them. During a transfer,
+   * they are applied to the incoming records. Changes that are out of sequence are ignored.
+   */
   onChange(slot: SlotState, following: Following, from: number, changes: readonly KeyChange[]): void {
     const { incoming } = following;
     const { memory, effects } = this.#context;
@@ -79,14 +89,19 @@ export class Followings {
     }
   }
 
-  /** Handles `forget`: an owner does not need this node's records. */
+  /**
+   * Handles `forget`: an owner does not need this node's records. They are deleted if the owner has all of their
+   * changes. Otherwise they are offered to it again immediately.
+   */
   onForget(slot: SlotState, { term, attempt, history }: ForgetMessage): void {
     const { following, contents } = slot;
     if (slot.ownership !== undefined || slot.takeover !== undefined) return;
+    // Ignore a `forget` that a later term or attempt has superseded.
     if (following !== undefined && (compareTerms(following.term, term) || following.attempt - attempt) > 0) return;
     slot.following = undefined;
     if (compareTerms(contents.history.newest?.term ?? term, term) > 0) {
-      // A later owner may rely on these records. If there is none, the refusal makes the sender begin a later term.
+      // This node has records of a later term than the sender's, on which a later owner may rely, so keep them. If
+      // there is no such owner, the refusal makes the sender begin a later term.
       this.#context.effects.send(term.node, { kind: 'refused', slot: slot.index, term: slot.promised ?? term });
     } else if (history.covers(contents.history)) this.#context.replace(slot, new SlotContents());
     else slot.offerAt = 0;
@@ -101,7 +116,8 @@ export class Followings {
     const { now, limits, effects } = this.#context;
     const attempt = slot.following?.owner === owner ? slot.following.attempt : 0;
     const pauseMs = attempt === 0 ? this.#offerPauseMs(slot) : limits.copyOfferMs;
-    // A follower's long pause ends when the tables name another owner, which may be missing these records.
+    // Not due yet. If `offerAt` is further away than the current pause, it was set while following another owner. Then
+    // report now, because the new owner may be missing these records.
     if (now < slot.offerAt && slot.offerAt <= now + pauseMs) return;
     slot.offerAt = now + pauseMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });

@@ -43,6 +43,8 @@ export class Handovers {
   /** Starts or continues the handover of a slot. Returns true if it needs none. */
   reconcile(slot: SlotState, ownership: Ownership): boolean {
     const { ranking, self, isClosing } = this.#context;
+    // `isClosing` means that this node is leaving and too few others are left to take the slot. It is then released
+    // without a successor.
     if (isClosing) this.renew(slot, ownership);
     if (ownership.handover !== undefined) {
       this.#continue(slot, ownership, ownership.handover);
@@ -82,6 +84,8 @@ export class Handovers {
 
   #startReady(queue: HandoverQueue): void {
     const { limits, ledger } = this.#context;
+    // In a strict role (one with a `ledger`), even an empty slot needs a write to the registry, so the lower limit
+    // applies.
     const max = queue === this.#empty && ledger === undefined ? limits.emptyHandoversMax : limits.handoversMax;
     for (const slot of queue.ready) {
       if (queue.running.size >= max) return;
@@ -103,6 +107,7 @@ export class Handovers {
   #findTarget(slot: SlotState, ownership: Ownership): string | undefined {
     const { ranking, self, now, view, settings } = this.#context;
     const { followers, strict } = ownership;
+    // Wait after a failed handover, and in a strict role until the registry lists the current replicas.
     if (now < ownership.handoverAt || (strict !== undefined && !isListed(strict))) return undefined;
     const stays = ranking.has(self);
     const target = ranking
@@ -124,6 +129,7 @@ export class Handovers {
   #continue(slot: SlotState, ownership: Ownership, { to, startedAt, isDrained }: Handover): void {
     const { now, limits, ranking, isClosing, drainUntil } = this.#context;
     const isLate = now - startedAt > limits.handoverMs && now >= drainUntil;
+    // *Drained* means that the running calls have ended. `waiting` holds the changes that are not confirmed yet.
     const isIdle = isDrained && ownership.waiting.length === 0;
     if (to === undefined) {
       if (isLate || (isClosing ? isIdle : isDrained)) this.#release(slot, ownership, undefined);
@@ -131,6 +137,7 @@ export class Handovers {
     }
     const next = ownership.followers.get(to);
     if (isLate || next === undefined || next.isSilent || !ranking.has(to)) this.#abort(slot, ownership);
+    // `held` is the last change that the next owner has acknowledged.
     else if (isIdle && next.held >= slot.contents.number) this.#release(slot, ownership, to);
   }
 
@@ -138,7 +145,9 @@ export class Handovers {
     const { effects, now, limits } = this.#context;
     invariant(to === undefined || waiting.length === 0, 'no unconfirmed change when another node takes the slot');
     slot.ownership = undefined;
+    // Unconfirmed changes are carried over to this node's next term, which may still confirm them.
     slot.carried = waiting.splice(0);
+    // To renew the term, take the slot over immediately. Otherwise give the next owner time to do so.
     slot.takeoverAt = to === undefined ? now : now + limits.backOffMs;
     slot.offerAt = now + limits.askAgainMs;
     slot.isOffered = to === undefined;

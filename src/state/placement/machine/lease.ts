@@ -22,6 +22,7 @@ export class Lease {
   #nextRequestId = 1;
 
   constructor(now: MonotonicMs) {
+    // Start with a lease that has just expired, which any node can renew.
     this.#heldFrom = now - leaseMs;
   }
 
@@ -59,8 +60,8 @@ export class Lease {
   }
 
   /**
-   * Ends a stale lease if it is older than `seenMs`, the time for which another node has seen this one without
-   * interruption.
+   * Ends a stale lease if another node has seen this one without interruption for only `seenMs`, less than the lease's
+   * age. That node had lost sight of this one, and may have let others take its slots.
    */
   checkWitness(seenMs: number, now: MonotonicMs): void {
     if (this.stateAt(now) === 'stale' && seenMs < now - this.#heldFrom) this.#heldFrom = Number.NEGATIVE_INFINITY;

@@ -26,6 +26,7 @@ export interface Outsiders {
  */
 export function findAhead(outside: OutsideEnds, chosen: readonly Source[]): readonly string[] {
   const isReached = ([counter, last]: SlotEnd): boolean =>
+    // Compare by term counter first, and within a term by change number.
     chosen.some(([, { newest }]) => ((newest?.term.counter ?? 0) - counter || (newest?.last ?? 0) - last) >= 0);
   return [...outside].filter(([, end]) => end === undefined || !isReached(end)).map(([node]) => node);
 }

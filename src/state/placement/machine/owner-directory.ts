@@ -63,6 +63,7 @@ export class OwnerDirectory {
     let best: KnownOwner | undefined;
     for (const one of this.#owners[slot] ?? noOwners) {
       const isLater = best === undefined || one.counter > best.counter;
+      // Equal counters are decided by name, so that all nodes agree.
       if (isLater || (best !== undefined && one.counter === best.counter && one.node > best.node)) best = one;
     }
     return best;

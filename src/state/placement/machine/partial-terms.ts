@@ -18,6 +18,8 @@ export function staysPartial(histories: readonly History[]): boolean {
 /** True if `partial` began without earlier records, and `other` has them, or shows that there were none. */
 export function completes(other: History, partial: History): boolean {
   if (!endsPartial(partial) || other.newest === undefined || endsPartial(other) || other.isDamaged) return false;
+  // A newest term without changes shows that there were no records. Otherwise `other` must have changes that `partial`
+  // lacks.
   return other.newest.last === 0 || !partial.covers(other);
 }
 

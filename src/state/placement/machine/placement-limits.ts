@@ -51,7 +51,10 @@ export interface PlacementLimits {
   readonly backgroundMovesMax: number;
   /** Max slots that get new followers in one tick, not counting those with pending changes. */
   readonly startsMax: number;
-  /** Time after which a slot that began without its earlier records no longer counts as partial. */
+  /**
+   * Time after which a slot whose owner began without its earlier records is no longer reported as *partial* (possibly
+   * incomplete).
+   */
   readonly partialMs: number;
   /** Size of the chunks in which records are sent. */
   readonly pieceBytes: number;

@@ -108,6 +108,7 @@ export class PlacementMachine {
   /** Called every `tickMs`, or after the delay that `rest` returned. */
   tick(now: MonotonicMs): void {
     const { view, lease } = this;
+    // Without any other node, nobody can vouch for a stale lease, so it ends.
     if (view.present.size === 0) lease.checkWitness(0, now);
     this.#checkLease(now);
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
@@ -156,6 +157,7 @@ export class PlacementMachine {
         this.lease.granted(message.question, from);
         this.#replicaGranted(from, message, now);
         this.#awaitedGrants.delete(from);
+        // A slow grant ends the idle mode, so that the lease is renewed in time.
         if (now - (this.lease.sentAtOf(message.question) ?? 0) > tickMs) this.#effects.woken?.();
         return;
       case 'members':
@@ -200,8 +202,11 @@ export class PlacementMachine {
   #requestLeases(now: MonotonicMs): void {
     const { present } = this.view;
     const pauseMs = Math.min(this.#requestIntervalMs, now - this.#leaseRequestedAt);
+    // While idle, this node requests less often. The omitted requests still count toward a replica's lease lapsing.
     const skipped = Math.max(0, pauseMs / leaseRequestMs - 1);
     const haveAllResponded = this.#awaitedGrants.size === 0;
+    // `question` is the number of the request. While idle and healthy, an older lease is normal, and must not cause a
+    // request to all nodes.
     const { question, nodes } = this.lease.request(
       now,
       present,
@@ -216,6 +221,7 @@ export class PlacementMachine {
     for (const node of present.keys()) {
       const isReplica = strictRoles.some(({ context }) => context.peers.has(node));
       if (!isReplica) this.#replicaLeases.remove(node);
+      // `requested` returns true if the node's lease lapses now, and the strict roles must then review their replicas.
       else if (this.#replicaLeases.requested(node, question, skipped)) for (const role of strictRoles) role.review(now);
       if (!isReplica && !nodes.includes(node)) continue;
       this.#awaitedGrants.add(node);
@@ -223,6 +229,7 @@ export class PlacementMachine {
     }
   }
 
+  /** Lengthens the timeouts of all roles when most nodes respond slowly. */
   #adaptLimits(): void {
     const before = this.#replicaLeases.slowdown;
     this.#replicaLeases.adapt();
@@ -232,6 +239,10 @@ export class PlacementMachine {
     for (const { context } of this.roles.values()) context.limits = limits;
   }
 
+  /**
+   * Records a grant for the strict roles. `broken` means that the grantor had lost sight of this node, so replication
+   * to it restarts as after a reconnect.
+   */
   #replicaGranted(from: string, { question, seenMs }: NodeMessage & { kind: 'leased' }, now: MonotonicMs): void {
     const sentAt = this.lease.sentAtOf(question);
     const result = sentAt === undefined ? 'same' : this.#replicaLeases.granted(from, { question, sentAt, seenMs }, now);

@@ -1,7 +1,7 @@
 import { addHash, hashText } from '../../../base/hash.js';
 import { findOnlyZone, spreadOverZones } from '../../../base/zone-spread.js';
 
-/** A node that can own slots of a role. */
+/** A node that can own slots (groups of keys) of a role, which is one kind of keys. */
 export interface Candidate {
   readonly name: string;
   readonly host: string;
@@ -108,6 +108,7 @@ export class Ranking {
     const slotHash = hashSlot(slot);
     const scored = this.#candidates.map((one, index) => ({ one, index, score: scoreOf(slotHash, one) }));
     scored.sort((left, right) => right.score - left.score);
+    // The key identifies the permutation, with one character for each node.
     let key = '';
     for (const { index } of scored) key += String.fromCharCode(index);
     const order = this.#sharedOrders.get(key) ?? scored.map(({ one }) => one);
@@ -136,6 +137,7 @@ export class Ranking {
     if (known?.owner === owner) return known.nodes;
     const { host, zone } = this.#find(owner) ?? {};
     const hosts = new Set<string>();
+    // The first node of each other host, the further nodes of those hosts, and the nodes on the owner's host.
     const groups: [Candidate[], Candidate[], Candidate[]] = [[], [], []];
     for (const one of order) {
       if (one.name === owner) continue;

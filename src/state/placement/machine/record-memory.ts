@@ -88,6 +88,8 @@ export class RecordMemory {
     this.#recentBytes = 0;
     if (this.#nextSlot === undefined) {
       if (this.#placedBytes < stepBytes) return false;
+      // Compact only when about half of the placed bytes are garbage. The check above avoids this sum while little was
+      // written.
       if (this.#placedBytes < stepBytes + 2 * slots.reduce((sum, { contents }) => sum + contents.bytes, 0)) {
         return false;
       }
@@ -97,6 +99,7 @@ export class RecordMemory {
     }
     for (; budget > 0 && this.#nextSlot < slots.length; this.#nextSlot += 1) {
       for (const record of slots[this.#nextSlot]?.contents.records.values() ?? []) {
+        // A value that has an array of its own (a large or shared one) is not moved.
         if (record.length < record.block.length) this.#place(record, record.value);
         this.#placedBytes += record.length;
         budget -= record.length + recordCostBytes;
@@ -127,9 +130,11 @@ export class RecordMemory {
 }
 
 const blockBytes = 65_536;
+/** A larger value gets an array of its own. */
 const packedBytesMax = 4096;
 /** Min size of a shared value. A shorter one takes less memory than the bookkeeping for sharing it. */
 const sharedBytesMin = 256;
+/** Bytes that one compaction step copies at least, and the garbage below which no compaction starts. */
 const stepBytes = 2_000_000;
 /** Moving a record takes as long as copying this many bytes. */
 const recordCostBytes = 100;

@@ -17,7 +17,7 @@ export type MergeRecords = (key: string, sides: readonly RecordSide[]) => Uint8A
  */
 export type Standing = (typeof standings)[number];
 
-/** The standings, in the order of their numbers in a role row. */
+/** The standings, in the order of the numbers with which nodes publish them. */
 export const standings = ['unknown', 'majority', 'minority', 'alone'] as const;
 
 /**
@@ -47,11 +47,14 @@ export class RecordUnion {
     const joined = new Map<string, readonly PackedRecord[]>();
     for (const [key, known] of this.#records) {
       const other = records.get(key);
+      // A version survives if the new side has it too, or has never seen it. Otherwise that side has replaced or
+      // deleted it.
       const surviving = known.filter((record) => isSame(record, other) || !history.contains(record));
       if (surviving.length > 0) joined.set(key, surviving);
     }
     for (const [key, record] of records) {
       const known = this.#records.get(key) ?? [];
+      // Likewise, skip a version of the new side that the earlier sides have, or have seen and replaced.
       if (known.some((one) => isSame(one, record)) || this.#history.contains(record)) continue;
       joined.set(key, [...(joined.get(key) ?? []), record]);
     }

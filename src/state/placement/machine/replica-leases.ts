@@ -6,12 +6,14 @@ interface ReplicaLease {
   /** When the last granted request was sent. The lease counts from then. */
   heldFrom: number;
   /**
-   * Until this time, the node cannot have let another one take the slots that it replicates now: it has either seen
-   * this node without interruption, or began to replicate them later. `-Infinity` before its first grant.
+   * This node knows that, up to this time, the grantor has not let another node take the slots that it replicates now.
+   * That is so because the grantor has either seen this node without interruption, or began to replicate them later.
+   * `-Infinity` before its first grant.
    */
   trustedAt: number;
   /** The number of requests that this node skipped, because it was idle, since the last grant. */
   skipped: number;
+  /** True after too many requests in a row were not granted. */
   isLapsed: boolean;
   /** The round-trip time of the last grant. */
   roundTripMs: number;
@@ -31,8 +33,8 @@ export class ReplicaLeases {
 
   /**
    * The factor by which this node lengthens its waits before it replaces a replica or repeats a request. If most nodes
-   * respond late, no spare would be faster, and the transfers and claims for it would keep the cluster slow after the
-   * cause has gone.
+   * respond late, a replacement would be no faster. Copying records to it and updating the registry would only add
+   * load, and keep the cluster slow after the cause has gone.
    */
   get slowdown(): number {
     return this.#slowdown;
@@ -103,6 +105,8 @@ export class ReplicaLeases {
   ): 'broken' | 'back' | 'same' {
     const lease = this.#leases.get(node);
     if (lease === undefined) return 'same';
+    // The grantor has seen this node only since `now - seenMs`. If that is after `trustedAt`, there is a gap in which
+    // it may have supported a takeover.
     const isBroken = now - seenMs > lease.trustedAt;
     const isBack = lease.isLapsed && now - sentAt < replicaLeaseMs;
     lease.trustedAt = isBroken ? now : Math.max(lease.trustedAt, sentAt);
