@@ -57,6 +57,7 @@ class BrokerOnNode implements MqttBroker {
   readonly #node: HostNode;
   readonly #settings: BrokerSettings;
   readonly #counters = createBrokerCounters();
+  /** The cleanup steps, which run in reverse order on a stop or a failed start. */
   readonly #undo = new UndoStack();
   #open: OpenBroker | undefined;
   #starting: Promise<void> | undefined;
@@ -117,6 +118,7 @@ class BrokerOnNode implements MqttBroker {
   async #start(): Promise<void> {
     const node = this.#node;
     checkRunning(node);
+    // Load the features that the broker depends on. The node may stop meanwhile, so it is checked again afterwards.
     await placementOf(node);
     if ((this.#settings.options.devices ?? false) !== false) await loadDevices(node);
     checkRunning(node);
@@ -131,6 +133,8 @@ class BrokerOnNode implements MqttBroker {
       const { openBroker } = await import('./open-broker.js');
       // `stop` may have been called during the import.
       if (this.#stopping !== undefined) return;
+      // The node refuses clients if its acknowledgements would guarantee less than those of the cluster that it has
+      // joined. The broker must then stop.
       onStop(onClientsRefused(node, () => void this.stop().catch(report)));
       this.#open = await openBroker({ node, settings: this.#settings, counters: this.#counters, onStop });
     } catch (error) {

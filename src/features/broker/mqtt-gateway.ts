@@ -37,6 +37,7 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
     // The MQTT parser is loaded only by nodes with MQTT devices.
     const { GatewayServer } = await import('./gateway/gateway-server.js');
     const check = rest.authenticate && openDeviceLogin(node, rest.authenticate);
+    // Limit the rate of failed logins, so that passwords cannot be guessed.
     const limited = check && { authenticate: limitGuesses(guessesOf(node), 'mqtt', check) };
     return new GatewayServer(
       { connections, clock, random: random.fork('mqtt'), logger, metrics },
@@ -49,6 +50,10 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
   );
 }
 
+/**
+ * Creates a listener that accepts only the load balancers in `proxies`, and reads their PROXY header. `unread` is the
+ * node's shared limit for the send buffers of all clients.
+ */
 async function behindProxies(
   { clock, logger, metrics, unread }: HostParts,
   proxies: readonly string[],
@@ -57,6 +62,7 @@ async function behindProxies(
   const { LayeredListener } = await import('../../io/transport/layered-listener.js');
   const ranges = proxiesToRanges(proxies);
   const layers = [createProxyLayer((remote) => ranges.some((range) => isInRange(findRemoteIp(remote), range)))];
+  // Allow for `connectingMax` connections in the CONNECT phase, and the four times as many that can queue for it.
   const handshakes = { layers, handshakeMs: connectTimeoutMs, handshakesMax: 5 * connectingMax };
   return new LayeredListener({ clock, logger, metrics, unread, port: 'mqtt', ...handshakes });
 }

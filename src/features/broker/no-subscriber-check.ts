@@ -19,7 +19,11 @@ export interface LastTopic {
 
 export interface NoSubscriberCheckDeps {
   readonly clock: Clock;
+  /** Knows the subscribers on the event bus. */
   readonly audience: BusAudience;
+  /**
+   * Passes messages to the streams, rules and bridges (the _sinks_) that must have them before they are acknowledged.
+   */
   readonly durablePublisher: DurablePublisher | undefined;
   readonly busRoutes: BusRoutes;
   readonly cluster: BrokerCluster;
@@ -50,14 +54,16 @@ export class NoSubscriberCheck {
     }
     const { clock, audience, durablePublisher, busRoutes, cluster } = this.#deps;
     const sinksRevision = durablePublisher === undefined ? 0 : durablePublisher.revision;
+    // The revision is undefined while the list of sinks may be outdated.
     if (sinksRevision === undefined) return false;
     const revision = audience.revision + busRoutes.revision + sinksRevision;
     if (revision !== last.lastRevision) {
       last.isUnheard = busRoutes.hasNoSubscribers(topic);
       last.lastRevision = revision;
     }
-    // Persistent sessions and shared subscriptions are checked every time. After a pause of this process, its knowledge
-    // of them may be outdated, and `findSlots` detects that.
+    // Persistent sessions and shared subscriptions are checked every time. `findSlots` returns the session partitions
+    // that may have a subscriber. Its result cannot be cached, because it also detects that this process was paused and
+    // may have missed new subscriptions.
     return (
       last.isUnheard &&
       cluster.findSlots(topic, clock.now()).length === 0 &&

@@ -57,13 +57,14 @@ export interface OpenBroker {
  */
 export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const { node, settings, counters, onStop } = plan;
+  // Throws if this node's acknowledgements would guarantee less than those of the cluster that it has joined.
   checkMayAcknowledge(node);
   const { parts } = node;
   const { clock, random, logger } = parts;
   const { packetBytesMax } = settings.options;
   const files = new WatchedFiles(parts);
   onStop(() => files.stop());
-  // The access files and the deny list are read before the broker exists.
+  // The gates and the deny list are loaded before the broker exists, so their callbacks reach it through this variable.
   let created: Broker | undefined;
   const gates = await openGates(plan, files, () => created);
   const gate = must(gates[0], 'a listener');
@@ -72,6 +73,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const isAlone = watchAlone(plan);
   const users = new UserQuotas(usageOf(node), {
     access: parts.access,
+    // The default quotas, for users without their own.
     usual: settings.options.quotas,
     verifiesUsers: gate.verifiesUsers,
   });
@@ -87,6 +89,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     packetBytesMax,
     counters,
     acknowledgements: brokerMetrics.acknowledgementDuration.in(parts.metrics),
+    // Receives the health warnings of the broker.
     concerns: healthOf(node),
     otherNodes: otherNodesOf(node),
     copies: replicationFactorOf(node),
@@ -108,13 +111,17 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   runningBrokersOf(node).add(broker);
   onStop(() => void runningBrokersOf(node).delete(broker));
   onStop(parts.access.whenTenants(() => broker.followTenants()));
+  // The node counts as overloaded when logins wait so long that their queue will not drain by itself.
   onStop(uptimeOf(node).addOverloadCheck(() => broker.logins.waitMs > standingMs));
+  // Read permissions can depend on device labels and on the topics that devices own. A change of either invalidates the
+  // cached routing decisions.
   onStop(followLabelChanges(parts, broker));
   onStop(parts.access.topics.changed.add(() => broker.forgetReaders()));
-  // Close the ports first, so that clients and load balancers switch to another node.
+  // Registered late, so that the ports close early in a stop, and clients and load balancers switch to another node.
   onStop(closePorts);
   onStop(disconnectIfRefused(node, broker));
   await broker.whenReady();
+  // Check again, because the node may have joined a cluster while the broker was starting.
   checkMayAcknowledge(node);
   for (const [index, listener] of settings.listeners.entries()) {
     const owner = broker.withGate(must(gates[index], 'a gate for each listener'), listener.mountPoint);
@@ -128,8 +135,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
 }
 
 /**
- * Disconnects all clients as soon as the node refuses clients. The normal stop that follows would serve them until
- * their sessions have moved.
+ * Disconnects all clients as soon as this node may no longer acknowledge messages (see `checkMayAcknowledge`). The
+ * broker then stops too, but a normal stop would keep serving the clients until their sessions have moved.
  */
 function disconnectIfRefused(node: HostNode, { clients }: Broker): () => void {
   return onClientsRefused(node, (why) => {
@@ -159,11 +166,13 @@ async function openDevices(
   const { devices: given = false } = settings.options;
   if (given === false) return undefined;
   const options: Omit<NodeGatewayOptions, 'component'> = given === true ? {} : given;
+  // Announce to all nodes which topics belong to devices, because their permission checks need that.
   onStop(offerTopics(node, options.protocol));
   let devices: BrokerDevices | undefined;
   const component: NetworkComponent = {
     kind: 'mqtt',
     local: settings.listeners[0].address,
+    // The listeners also carry topics that belong to no device, so such messages are not errors.
     isShared: true,
     start: async (accept) => {
       const { protocol, acknowledgeTimeoutMs } = options;

@@ -48,10 +48,12 @@ export interface OpenListener {
  */
 export async function openListener(listener: BrokerListener, deps: ListenerDeps): Promise<OpenListener> {
   const { parts, settings, packetBytesMax } = deps;
+  // `unread` is the node's shared limit for the send buffers of all clients.
   const { clock, logger, metrics, deviceConnections, unread } = parts;
   const { clientsMax, connectingMax, connectTimeoutMs, bufferedBytesMax, connectBytesMax } = settings.options;
   const { scheme } = listener;
   const layers = await createLayers(listener, deps);
+  // Allow for `connectingMax` connections in the CONNECT phase, and the four times as many that can queue for it.
   const handshakes = { layers, handshakeMs: connectTimeoutMs, handshakesMax: 5 * connectingMax };
   const layered = new LayeredListener({ clock, logger, metrics, unread, port: 'mqtt', ...handshakes });
   const limits = { clientsMax, connectingMax, connectTimeoutMs, packetBytesMax, bufferedBytesMax, connectBytesMax };
@@ -79,6 +81,7 @@ export async function openListener(listener: BrokerListener, deps: ListenerDeps)
       networkMetrics.clients.reading(clients, labels),
     ];
   });
+  // Clients cannot be redirected to a wildcard address, a Unix socket, or a port that only load balancers may use.
   const isReachable = !/^(?:0\.0\.0\.0|::|\/.*)$/.test(address.host) && listener.proxies === undefined;
   const advertised = listener.advertise ?? (isReachable ? labels.address : undefined);
   const stop = (): Promise<void> => server.stop().finally(() => counterMetrics.stop());
@@ -104,6 +107,7 @@ async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promi
     );
   }
   if (tls !== undefined) {
+    // The admission layer makes new connections wait before their TLS handshake while the broker is busy with logins.
     layers.push(createAdmissionLayer(deps.parts.clock, deps.logins), await createTlsLayer(tls, deps));
   }
   if (!scheme.startsWith('ws')) return layers;

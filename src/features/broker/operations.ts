@@ -1,8 +1,11 @@
 /**
  * Declares how operators manage MQTT clients, retained messages and the deny list. An _operation_ ties together the
- * permission, HTTP route and CLI command of one action, and its _wire_ is the RPC method that carries it out on a node
- * with a broker. Operations with the permission `members` are calls between brokers. The handlers are in
- * `broker-service.ts` and `shared-deny-list.ts`.
+ * permission (`right`), HTTP route and CLI command of one action, and its _wire_ is the RPC method that carries it out
+ * on a node with a broker. `send` builds the RPC input, `answer` produces the HTTP response, `tenants` confines the
+ * call to the caller's tenant, and `audit` names the input fields for the audit log.
+ *
+ * Operations with the permission `members` are calls between brokers. The handlers are in `broker-service.ts` and
+ * `shared-deny-list.ts`.
  */
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { call, stream } from '../../cluster/rpc/contract.js';
@@ -55,6 +58,7 @@ import {
 
 type RetainedRow = Omit<ShownRetained, 'payload'> & Partial<ShownRetained>;
 
+/** The broker's RPC service. `absent` is the error for a call when no node offers it. */
 const mqtt = {
   name: 'scalebus.mqtt',
   version: '1.0.0',
@@ -67,6 +71,7 @@ const retained = defineWire(mqtt, 'retained', stream<ListQuery, ShownRetained>()
 const removeRetained = defineWire(mqtt, 'removeRetained', stream<string, number>());
 const rebalance = {
   ...defineWire(mqtt, 'rebalance', call<RebalanceRequest, RebalanceReport>()),
+  // Selects the nodes that may handle the call.
   findAble: findRebalancer,
 };
 /** Extra timeout for the last calls of a rebalance, after its `waitMs`. */
@@ -87,6 +92,7 @@ const deny = defineWire(denyList, 'deny', call<DenyRule, DenyReport>());
 
 const view = { right: ['view', 'clients'] } as const;
 const manage = { right: ['manage', 'clients'] } as const;
+/** What the operations `kick` and `endSession` have in common. */
 const changeClient = {
   ...manage,
   input: fields({ clientId: required('the id of the client') }),
@@ -329,6 +335,7 @@ async function sumRemoved(counts: AsyncIterable<number>): Promise<{ removed: num
   return { removed };
 }
 
+/** The wall time at which a deny rule ends, from `--for` or `--until`. `undefined` means never. */
 function findEnd({ forMs, until }: { readonly forMs?: number; readonly until?: string }): number | undefined {
   if (until === undefined) return forMs === undefined ? undefined : timeFromNow(forMs);
   const end = textToTime(until);
@@ -339,6 +346,7 @@ function findEnd({ forMs, until }: { readonly forMs?: number; readonly until?: s
   );
 }
 
+/** Prints a change of the deny list. `missing` names the brokers that have not confirmed it. */
 function printChange({ print, terminal }: CommandRuntime, what: string, rule: DenyRule, { missing }: DenyReport): void {
   print({ ...rule, missing }, `${what} ${denyRuleToLine(rule)}`);
   if (missing.length === 0) return;

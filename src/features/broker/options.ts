@@ -1,3 +1,8 @@
+/**
+ * Declares the options of the MQTT broker and the MQTT gateway, with their defaults and validation. `orNoLimit`
+ * converts the values that mean "no limit" to `highest` or to the field's maximum.
+ */
+
 import { groupStrategies } from '../../cluster/bus/api.js';
 import { isRecord } from '../../config/field-errors.js';
 import type { Given, Resolved } from '../../config/field.js';

@@ -20,6 +20,7 @@ export class RetainedSender {
   /** The subscriptions to serve, by filter string. The first one is in progress. */
   readonly #pending = new Map<string, Subscription>();
   #isRunning = false;
+  /** Resolves the wait in `#whenReady`. */
   #wake: (() => void) | undefined;
   /** Set when the connection has ended: the number of messages that may still be queued in the session. */
   #remaining: number | undefined;
@@ -66,6 +67,7 @@ export class RetainedSender {
         const why = `it did not get all retained messages: ${errorText(error)}`;
         if (this.#remaining === undefined) this.#context.reports.add('unconfirmed', this.#entry.clientId, why, text);
       }
+      // The client may have subscribed to the same filter again meanwhile. That newer entry must stay.
       if (this.#pending.get(text) === subscription) this.#pending.delete(text);
       if (this.#remaining !== 0 && isFull()) await nextTurn(this.#context.clock);
     }
@@ -77,7 +79,8 @@ export class RetainedSender {
     const { text, filter, qos, id, mayRead } = subscription;
     const subscriptionIds = id === undefined ? undefined : [id];
     for await (const page of this.#context.readRetained(filter)) {
-      // Take a message from the page only when it can be sent, because a newer one may replace it meanwhile.
+      // Iterate over the page only once a message can be sent, because a newer retained message may replace one
+      // meanwhile.
       await this.#whenReady();
       for (const message of page) {
         if (this.#remaining === 0 || this.#pending.get(text) !== subscription) return;

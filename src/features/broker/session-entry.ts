@@ -54,7 +54,7 @@ export interface SessionDeps {
   readonly events: ClientEvents;
   /** Detects messages that nobody would receive, so that they skip routing. */
   readonly unheard: NoSubscriberCheck | undefined;
-  /** True if the acknowledgement of a stored QoS 2 message also waits for its sinks. */
+  /** True if the acknowledgement of a persistent session's QoS 2 message also waits for its sinks. */
   readonly awaitsJobs: boolean;
   /** Decides whether a client's messages may wait briefly to be batched on their way to the sinks. */
   readonly pace: SenderPace | undefined;
@@ -80,6 +80,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   readonly clientId: string;
   readonly connection: string;
   readonly session: Session | RemoteSession;
+  /** The Session Present flag of CONNACK. */
   readonly isPresent: boolean;
   /** With `lastRevision` and `isUnheard`, the last result that `NoSubscriberCheck` cached for this client. */
   lastTopic: string | undefined = undefined;
@@ -137,6 +138,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   /** Publishes a message of the client. */
   publish(message: Message, packetId: number): Outcome {
     const { cluster, busRoutes, unheard, publish } = this.#deps;
+    // `isCrowded`: some slot buffers messages for sessions on unreachable nodes, and that buffer is full.
     if (message.qos > 0 && cluster.held.isCrowded) return codes.busy;
     if (message.qos < 2 || !this.isStored) {
       return unheard?.has(message, this) === true
@@ -178,6 +180,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     const fields: MessageFields = message;
     const expiresAt = fields.expiresAt === undefined ? undefined : after(fields.expiresAt, delayMs);
     const inner = cluster.toBytes({ ...fields, expiresAt });
+    // The envelope is a message that wraps the delayed one with its due time. The slot stores it like a retained
+    // message.
     const envelope = cluster.toBytes(
       toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId(), this.#opening.account),
     );
@@ -246,8 +250,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   }
 
   /**
-   * Publishes the `subscribed` event for up to `max` new subscriptions. Programs react to it by sending messages, so
-   * it must wait like the SUBACK.
+   * Publishes the `subscribed` event for up to `max` new subscriptions. Programs react to the event by sending
+   * messages, so, like the SUBACK, it must wait until the subscription is in effect.
    */
   announce(max = Infinity): void {
     const subscriptions = this.#unannounced?.splice(0, max) ?? [];
@@ -282,6 +286,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
       session.deliver(new Delivery(message, terms.qos, terms), clock.now());
       return;
     }
+    // `givenCount` counts the messages sent to the slot this way, for backpressure. The first one starts the polling
+    // that reduces the count again.
     session.givenCount += 1;
     const command = { kind: 'give', clientId, terms, message: cluster.toBytes(message), job: undefined } as const;
     cluster.outbox.post([cluster.slotOf(clientId)], command);
@@ -311,6 +317,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     const { session } = this;
     this.#hasEnded = true;
     session.detach();
+    // Very many subscriptions are removed in bulk, which leaves nothing for the loop below.
     if (session.subscriptions.size > unslicedFiltersMax) this.#removeAll();
     for (const subscription of session.subscriptions.values()) this.#remove(subscription);
     if (session instanceof RemoteSession) return;
@@ -319,6 +326,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     }
   }
 
+  /** Waits for the sinks if that is configured. A code from 0x80 up is an MQTT failure, which needs no wait. */
   #awaitSinks(code: number): Outcome {
     const { cluster, awaitsJobs } = this.#deps;
     if (code >= 0x80 || !awaitsJobs) return code;

@@ -53,6 +53,7 @@ export class SharedDenyList {
       allow: (target) => this.allow(target),
       list: () => list.rules,
       merge: (record) => this.#map.take([readDenyRecord(record)]),
+      // `from` is the offset of a page. An empty first page tells the caller that the lists are equal.
       read: ({ digest, from }) =>
         from === 0 && digest === list.digest ? [] : list.records.slice(from, from + pageMax),
     });
@@ -65,6 +66,7 @@ export class SharedDenyList {
 
   async deny(rule: DenyRule): Promise<DenyReport> {
     const record = this.#list.createRecord(rule);
+    // `majorityMs` is the wall time according to the majority of the machines.
     if ((record.untilMs ?? Number.POSITIVE_INFINITY) > majorityMs(this.#node.parts.clock)) return this.#change(record);
     throw new ClusterError('invalid-options', 'the end of an entry of the deny list must be in the future');
   }

@@ -11,7 +11,7 @@ export async function stopBroker(
   mover: ClientMover,
 ): Promise<void> {
   const { clock } = context;
-  // Wait until the bus events that are now queued for the broker have been converted to MQTT messages, or refused.
+  // Wait until the bus events that are queued for the broker have been converted to MQTT messages, or refused.
   const writing = busRoutes.whenTaken();
   if (writing !== undefined) await writing;
   // Hand the sessions over before their clients reconnect to other brokers.
@@ -30,9 +30,11 @@ export async function stopBroker(
 }
 
 /**
- * Disconnects the clients that were not moved to other nodes before the stop, in steps, so that they do not all
- * reconnect together. QoS 0 messages are never resent, so a client with a backlog of unprocessed packets stays until it
- * is processed, or until `backlogMs` after the last step. `unfinished` has the senders of QoS 0 messages that are
+ * Disconnects the clients that were not moved to other nodes before the stop. It does so in steps, so that they do not
+ * all reconnect together.
+ *
+ * QoS 0 messages are never resent, so a client with unprocessed packets stays connected until they are processed, for
+ * at most `backlogMs` after the last step. The same wait covers `unfinished`, the senders of QoS 0 messages that are
  * accepted but not yet routed.
  */
 async function moveClients(

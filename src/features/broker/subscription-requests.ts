@@ -23,11 +23,13 @@ interface OpenRequest {
 
 /** Filters per chunk. A filter with 30 levels takes about 0.1 ms. */
 const chunkFiltersMax = 200;
+/** Filters per chunk in the part of a SUBSCRIBE that is over the limit. They are only refused, which is cheap. */
 const chunkRefusalsMax = 10_000;
+/** Filters per chunk while the reason codes of an UNSUBSCRIBE are looked up. */
 const chunkLookupsMax = 5000;
 /**
- * Above this many unpublished `subscribed` events, a long request publishes some before its SUBACK, for filters that
- * already receive messages. This bounds the work at a disconnect, which publishes the rest in one step.
+ * Above this many unpublished `subscribed` events, a long SUBSCRIBE publishes some of them before its SUBACK, for
+ * filters that are already in effect. A disconnect publishes all remaining events in one step, so this bounds its work.
  */
 const unannouncedMax = 2000;
 
@@ -148,6 +150,7 @@ export class SubscriptionRequests {
   }
 
   #sendSuback({ packet: { packetId }, granted, added }: OpenRequest): void {
+    // `terms` is what was negotiated at CONNECT, such as the protocol level.
     const { terms, entry, client } = this.#deps;
     client.send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
     for (const one of added) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
@@ -248,8 +251,8 @@ export class SubscriptionRequests {
     const isKnown = session.subscriptions.has(requested.filter);
     if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
     if (!isKnown && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;
-    // A bridge must not get its own messages back, which would loop, and it needs the retain flag to pass messages on
-    // as retained.
+    // The client can be another MQTT broker that connects as a bridge. It must not get its own messages back, which
+    // would loop, and it needs the retain flag to pass messages on as retained.
     const { qos, noLocal, retainAsPublished } =
       this.#deps.terms.isBridge && group === undefined
         ? { ...requested, noLocal: true, retainAsPublished: true }

@@ -8,13 +8,15 @@ import { readName, type TenantCall, unchanged } from '../../host/operations/tena
 import type { ShownClient, ShownRetained } from './admin-rows.js';
 
 /**
- * A client id or a topic filter. An empty client id lists all clients. Later pages are requested with `[text, after]`.
+ * A client id or a topic filter. An empty client id lists all clients. Later pages are requested with `[text, after]`,
+ * where `after` is the last client id or topic of the previous page.
  */
 export type ListQuery = string | readonly [text: string, after: string];
 
 /** Scopes the list of sessions to a tenant. */
 export const clientsOfTenant: TenantCall<ListQuery, ShownClient> = {
-  // The list is sorted by id, so qualifying `after` makes it begin at the tenant's first client.
+  // `readName` validates a name and adds the tenant's prefix. The list is sorted by id, so prefixing even an empty
+  // `after` makes it begin at the tenant's first client.
   input: (query, tenant) => {
     const [clientId = '', after = ''] = [query].flat();
     return [clientId === '' ? '' : readName(tenant, clientId), readName(tenant, after)];

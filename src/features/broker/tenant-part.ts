@@ -12,8 +12,10 @@ import { runningBrokersOf } from './running-brokers.js';
 
 /**
  * Finds the MQTT data of tenants on this node, so that a tenant's storage can be measured and its data deleted with it:
- * sessions with their wills and queues, and retained and delayed messages. Each item is reported to `search` with a
- * function that removes it.
+ * sessions with their wills and queues, and retained and delayed messages.
+ *
+ * Each item is reported to `search` with a function that removes it: through `own` if only this node reports it, and
+ * through `shared` if several nodes may.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
@@ -27,7 +29,9 @@ export function extend(host: FeatureHost): TenantPart {
  * a record's key is its kind, and the rest is its client id or topic.
  */
 async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantSearch): Promise<void> {
+  // `shareTurns` returns a loop function that yields to the event loop now and then.
   const visit = shareTurns(host.parts.clock);
+  // `role` manages which node owns each slot. The search is marked incomplete if some slot has no owner.
   reportUnowned(host, search, slots.role);
   for (const index of Array.from(slots.role.owned())) {
     await visit(slots.role.records(index), ([key, value]) => {

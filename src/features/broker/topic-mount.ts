@@ -57,6 +57,7 @@ export class TopicMount {
 
   /** Adds the prefix to a topic, after a leading `$delayed/{seconds}/`. */
   #toTopic(topic: string): string {
+    // 0x24 is `$`. Checking it first spares ordinary topics the regular expression.
     const delay = this.#delays && topic.charCodeAt(0) === 0x24 ? (/^\$delayed\/\d+\//.exec(topic)?.[0] ?? '') : '';
     return delay + this.#root + topic.slice(delay.length);
   }

@@ -36,6 +36,7 @@ export class UserQuotas implements SlotUsage {
    */
   payerOf(user: string | undefined, tenant: string | undefined): Payer {
     const { access, usual = noQuotas, verifiesUsers } = this.#sources;
+    // Unverified users share the owner with the empty name.
     const owner = verifiesUsers || tenant !== undefined ? (user ?? '') : '';
     const payer = { owner, quotas: access?.rightsOf(owner).quotas ?? usual };
     if (tenant === undefined) return payer;

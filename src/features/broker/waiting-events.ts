@@ -13,14 +13,15 @@ import { eventToMessage, hasTooManyBytes, valueToPayload } from './api/event-mes
 import type { ClientReports } from './client-reports.js';
 
 /**
- * Options for a bus subscription whose events wait in `WaitingEvents`. In the subscription's own queue they would block
- * all topics, and could be dropped.
+ * Options for a bus subscription whose events may have to wait in `WaitingEvents`. Without a concurrency limit, the bus
+ * never queues events itself. In its queue, one slow event would block all topics, and events could be dropped.
  */
 export const withoutQueue: SubscribeOptions = { concurrencyMax: Infinity };
 
 /**
- * Limit of the buffered payloads that are already encoded. At this size, further events from edges are refused. At
- * twice this size, `OrderedTaskQueue` runs everything synchronously.
+ * Limit of the buffered payloads that are already encoded. At this size, further events from edges (remote nodes or
+ * clusters that send to this one) are refused. At twice this size, `OrderedTaskQueue` stops yielding and runs all its
+ * tasks synchronously.
  */
 const readyBytesMax = 33_554_432;
 /** Approximate memory of a waiting event, without its payload. */
@@ -44,6 +45,7 @@ interface Waiting {
   readonly arrivedAt: MonotonicMs;
   /** The callbacks that get the message, one for each subscription that has received the event. */
   readonly takes: Take[];
+  /** The promise that `add` returns for this event. */
   taken?: Taken;
 }
 
@@ -74,11 +76,12 @@ export class WaitingEvents {
   /** The last waiting event of each topic. `#lastOfPublisher` is the same for each publisher. */
   readonly #lastOfTopic = new Map<string, Waiting>();
   readonly #lastOfPublisher = new Map<string, Waiting>();
+  /** Refused events, so that the second subscription gets the same refusal and it is counted once. */
   readonly #refusals = new WeakMap<BusEvent, Taken>();
   readonly #bytes = { long: 0, ready: 0 };
   /**
-   * Messages to convert before the next yield. Each new one increases it, so the queue shrinks even with a fast
-   * publisher.
+   * Number of encoded events that may be converted before the next yield. Each new event adds one, so a slice also
+   * covers the events that have arrived since the last one, and a fast publisher cannot outrun the queue.
    */
   #messagesLeft = 0;
   #isStopped = false;
@@ -97,6 +100,7 @@ export class WaitingEvents {
   /** Queues an event, and later calls `take` with its MQTT message. */
   add(event: BusEvent, topic: string, take: Take): Taken {
     const last = this.#lastOfTopic.get(event.topic);
+    // The broker's other subscription has just queued the same event.
     if (last?.event === event && last.taken !== undefined) {
       last.takes.push(take);
       return last.taken;
@@ -165,6 +169,7 @@ export class WaitingEvents {
     this.#bytes[waiting.kind] -= waiting.bytes;
   }
 
+  /** Runs `work` to its end, or refuses the event if the broker stops first. */
   *#untilStop<Result>(event: BusEvent, work: Sliced<Result>): Sliced<Result | ClusterError> {
     while (!this.#isStopped) {
       const step = work.next();
@@ -184,8 +189,8 @@ export class WaitingEvents {
   }
 
   /**
-   * Serializes a large value. It runs between two yields, because the size check reads the whole value and the next
-   * step copies the payload.
+   * Serializes a large value. The caller yields before this and it yields at its end, because both the size check and
+   * the following copy of the payload take long.
    */
   *#serialize(event: BusEvent): Sliced<Uint8Array | ClusterError> {
     if (hasTooManyBytes(event.value, readHeapLimit())) return this.#refuse(event, 'too-large', tooManyBytes);
@@ -212,6 +217,8 @@ function isLong(event: BusEvent): boolean {
 
 /** Identifies the publisher of an event: the edge through which it entered this cluster, or else its source node. */
 function publisherOf({ headers, source }: BusEvent): string {
+  // The header lists the edges that the event has passed, separated by spaces. The leading space in the result keeps
+  // the name of an edge distinct from the name of a node.
   const via = headers[viaHeader];
   return via === undefined ? source : ` ${via.slice(via.lastIndexOf(' ') + 1)}`;
 }

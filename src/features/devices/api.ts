@@ -126,7 +126,7 @@ export interface DeviceStatus {
   readonly reason?: string;
   /** The device that carries its messages. */
   readonly via?: string;
-  /** The edge that it is behind. */
+  /** The edge, a remote node or cluster, through which the device is connected. */
   readonly edge?: string;
 }
 
@@ -306,6 +306,7 @@ export interface ValidatedReport {
   /** The time that readers see. */
   readonly timeMs: number;
   readonly isPartial: boolean;
+  /** The position among the device's reports, which decides which of two values is newer. */
   order: ReportOrder | undefined;
 }
 
@@ -352,7 +353,10 @@ export interface DeviceLogEntry {
   readonly text: string;
 }
 
-/** When the entry of a child must name its parent. `parent`: always. `entry`: only if it has secrets or a parent. */
+/**
+ * When a child device is admitted only if its entry names the parent that carries it. `parent`: always. `entry`: only
+ * if the entry has secrets or a parent.
+ */
 export type ChildCheck = 'parent' | 'entry';
 
 /** The directory's decision about a device that connects. */
@@ -372,8 +376,8 @@ export interface DevicePort {
   /** The topic of the message that brought the device online. A profile derives the command topic from it. */
   readonly topic?: string | undefined;
   /**
-   * True if the client has not subscribed to commands. It then yields to a connection that another node opens at about
-   * the same time.
+   * True if the client has not subscribed to commands. If the device connects to another node at about the same time,
+   * that other connection wins.
    */
   readonly givesWay?: boolean | undefined;
   /** Passes on a reply that a client has sent to another node. */

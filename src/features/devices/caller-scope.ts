@@ -32,6 +32,7 @@ export function productsInScope<Model extends { readonly name: string }>(
   { deviceScope }: Requester,
 ): readonly Model[] {
   if (deviceScope === undefined || deviceScope.includes('*')) return models;
+  // `undefined` stands for the products that belong to no tenant, which are always included.
   const tenants = new Set([undefined, ...deviceScope.map(findTenant)]);
   return models.filter(({ name }) => tenants.has(findTenant(name)));
 }
@@ -58,6 +59,7 @@ export function sendCommandAsCaller<W extends Wire>(
   input: WireInput<W>,
 ): Promise<WireOutput<W>> {
   const timeoutMs = Number(readField(input, 'timeoutMs') ?? 10_000) + 5000;
+  // `markUnsent` marks the errors after which the command has certainly not been sent.
   return markUnsent(callWire(node.rpc, wire, input, { timeoutMs, headers: { 'scalebus-user': caller.name } }));
 }
 

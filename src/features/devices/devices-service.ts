@@ -31,6 +31,7 @@ export function devicesHandlers(
   };
   const allowedTarget = async ({ target, scope }: Scoped<{ readonly target: string }>): Promise<string> => {
     checkFilter({ scope });
+    // A target that is neither a label nor `product/*` is a single device.
     if (typeof target !== 'string' || !(isLabelSelector(target) || /^[^/]*\/\*$/.test(target))) {
       return allowed({ device: target, scope });
     }

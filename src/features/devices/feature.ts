@@ -46,6 +46,7 @@ function createApi(host: FeatureHost): Devices {
     put: async (device, entry) => {
       const directory = await load();
       const put = (): ReturnType<Devices['put']> => directory.put(device, entry);
+      // A `put` with secrets is counted while it runs, so that the revocation that it causes can be told from others.
       return entry?.secrets === undefined ? put() : whileCounted(secretPutsOf(host), toName(device), put);
     },
     remove: (device, options) => removeDevice(host, device, options),

@@ -46,6 +46,7 @@ export class ClientMover {
     return moved;
   }
 
+  /** Disconnects a client because this node stops. `to` defaults to all other brokers. */
   closeForStop(client: ConnectedClient, to: readonly string[] = [...this.#peers.others.keys()]): void {
     const reference = this.#findReference(client, to);
     if (reference === undefined) client.close(codes.stopping, 'the broker stops');
@@ -75,6 +76,7 @@ export class ClientMover {
     this.#graces.set(clientId, end);
   }
 
+  /** Picks the next address among the nodes `to`, for the MQTT 5 property Server Reference. */
   #findReference({ scheme }: ConnectedClient, to: readonly string[]): { serverReference: string } | undefined {
     const addresses = to.flatMap((node) => findAddresses(this.#peers.others.get(node), scheme));
     const serverReference = addresses[this.#nextAddressIndex % addresses.length];

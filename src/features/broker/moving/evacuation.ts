@@ -4,7 +4,10 @@ import type { Broker } from '../broker.js';
 import { MovePace } from '../machine/move-pace.js';
 import { moveStepMs, readLoads } from './broker-loads.js';
 
-/** Number of clients that any cluster can admit concurrently. This many stay connected until the broker stops. */
+/**
+ * The evacuation ends when this many clients remain, because any cluster can handle that many logins concurrently. They
+ * stay connected until the broker stops.
+ */
 const remainingClientsMax = 200;
 
 /**
@@ -53,6 +56,8 @@ export class Evacuation {
       const to = nodes.filter((node) => node !== this.#node.name);
       const leftMs = this.#untilMs - clock.now();
       if (to.length === 0 || leftMs <= 0) return;
+      // `pace` adapts the number of clients per step to the login queues of the other brokers (`pressure`). The last
+      // argument is the rate, in clients per second, that is needed to meet the deadline.
       const count = pace.take(clock.now(), pressure, (1000 * clients.size) / (leftMs + moveStepMs));
       mover.move({ count, to, withWills: true }, 'stop');
       await sleep(clock, Math.min(moveStepMs, leftMs));

@@ -29,7 +29,7 @@ const firstRoundSize = 50;
 const roundGrowth = 4;
 /**
  * Minimum fraction of a round's clients that must reach the less loaded nodes. Below it, the rebalance ends as
- * `sticky`.
+ * `sticky`, which means that the clients keep returning to their old node.
  */
 const progressMin = 0.05;
 
@@ -47,6 +47,7 @@ export class Rebalance {
   readonly #pace: MovePace;
   #shares: readonly NodeShare[] = [];
   #disconnected = 0;
+  /** Set when a broker has failed, joined or left during the run. */
   #isInterrupted = false;
 
   constructor(node: HostNode, { waitMs, withWills }: RebalanceRequest, signal: AbortSignal) {
@@ -100,6 +101,7 @@ export class Rebalance {
     const count = this.#disconnected - earlier;
     if (count === 0) return this.#findEarlyEnd() ?? 'unmovable';
     await this.#awaitReturn(total);
+    // Stop if more than half of the disconnected clients have not come back.
     if (total - countClients(this.#shares) > count / 2) return this.#findEarlyEnd() ?? 'not-reconnected';
     if (this.#isBalanced) return 'balanced';
     return this.#findEarlyEnd() ?? (countClients(targets) - atTargets < count * progressMin ? 'sticky' : undefined);
@@ -117,6 +119,7 @@ export class Rebalance {
       const moved = count === 0 ? 0 : await this.#requestMove(share.node, { count, to, withWills: this.#withWills });
       this.#disconnected += moved;
       share.budget -= moved;
+      // A broker that moves fewer clients than requested has no more that it can move.
       left = moved < count ? 0 : left - moved;
     }
   }
@@ -141,6 +144,7 @@ export class Rebalance {
     while (!isBack && clock.now() < untilMs && this.#findEarlyEnd() === undefined);
   }
 
+  /** Waits one step, refreshes the client counts, and returns whether logins are queueing at any broker. */
   async #poll(): Promise<Pressure> {
     await sleep(this.#node.parts.clock, moveStepMs);
     const { nodes, loads, pressure } = await readLoads(this.#node);

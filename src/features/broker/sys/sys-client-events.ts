@@ -29,6 +29,7 @@ export interface SysClientEventsDeps {
  */
 export class SysClientEvents {
   readonly #deps: SysClientEventsDeps;
+  /** Number of local filters that can match these messages. The bus subscription exists only while there is one. */
   #filterCount = 0;
   #subscription: BusSubscription | undefined;
 

@@ -79,6 +79,7 @@ export class SysValues {
 
   /** Computes the loads. Each is a rate per minute, as an exponential moving average. */
   #readLoads({ counters, traffic, uptimeMs }: SysSnapshot): Values {
+    // `postponed` counts the connections that were closed without a CONNACK, so that their clients retry.
     const { connected, refused, postponed, messagesIn, messagesOut } = counters;
     const totals = {
       connections: connected,
@@ -136,6 +137,7 @@ export class SysValues {
   }
 }
 
+/** The time spans of the moving averages, as in mosquitto. */
 const loadMinutes = [1, 5, 15] as const;
 
 /**

@@ -22,6 +22,8 @@ export async function readCompleteInfo(
   node: HostNode,
   name: string,
 ): Promise<DeviceInfo & { isWantedUnknown: boolean }> {
+  // `mayLackEntry` is true if the node that owns the record has started without its earlier records. That matters only
+  // while nodes are lost. `isWantedUnknown` is true if that node has not loaded the desired values yet.
   const info = await (await loadDevices(node)).getWithDoubts(name);
   if (!info.mayLackEntry || node.cluster.partition.lostCount === 0) return info;
   throw new ClusterError('unavailable', 'the entry of the device may be on nodes that are out of reach');

@@ -40,6 +40,7 @@ export function showDeviceListener(
   { name }: { readonly name: string } = { name: 'json' },
 ): Unlisten {
   const listeners = deviceListenersOf(node);
+  // The name of a combined protocol is the names of its parts, joined by `+`.
   const shown = { ...listener, protocols: name.split('+') };
   listeners.add(shown);
   return () => void listeners.delete(shown);

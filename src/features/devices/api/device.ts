@@ -54,22 +54,25 @@ export interface DeviceClient {
   readonly onlineForMs?: number | undefined;
   /** Maximum number of devices that the client can carry, if it differs from the default. */
   readonly devicesMax?: number | undefined;
-  /** True if the transport has no subscriptions, so that a device's commands go to the client of its latest message. */
+  /**
+   * True if the transport has no subscriptions. Each message then takes its device over, so the device's commands go to
+   * the client of its latest message.
+   */
   readonly takesOver?: boolean | undefined;
-  /** True if the client represents unrelated devices, so that it cannot log in as one of them. */
+  /** True if the client carries unrelated devices, so that it cannot log in as one of them. */
   readonly isPooled?: boolean | undefined;
   /** True if the client also delivers topics that belong to no device, as another broker does. They are not errors. */
   readonly hasOtherTopics?: boolean | undefined;
   /** The tenant of the client's login. `allows` then gets the tenant's own names. */
   readonly tenant?: string | undefined;
-  /** @internal True if the client's tenant does not have `deviceProtocols`. */
+  /** @internal True if the client's tenant is not allowed other protocols than JSON (its setting `deviceProtocols`). */
   readonly speaksOnlyJson?: boolean | undefined;
   /**
    * False if the client has not subscribed to commands. On a broker it then stays connected when another client takes
    * its device over.
    */
   readonly takesCommands?: boolean | undefined;
-  /** The `pass` of the client's admission. */
+  /** What the login has learned about the client's secret, such as when it was issued. */
   readonly pass?: LoginPass | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
@@ -99,14 +102,15 @@ export interface DeviceClient {
 }
 
 /**
- * Selects the retained messages that a protocol needs again, because it loses their state with a connection or a node.
+ * Selects retained MQTT messages to replay to a protocol. A protocol that builds state from them needs them again when
+ * a connection or a node has been replaced.
  */
 export interface RetainedWish {
   /** The filters, which are read in this order. `match` returns `undefined` for a topic that should be skipped. */
   readonly topics: readonly { readonly filter: string; match(topic: string): unknown }[];
   /**
-   * If set, the messages report which children of this device are online. Otherwise only the client's own messages are
-   * replayed, as live ones.
+   * If set, the messages are only used to learn which children of this device are online. Otherwise only the messages
+   * that the client itself has published are replayed, and they are handled as if they had just arrived.
    */
   readonly parent?: DeviceRef;
 }
@@ -140,6 +144,7 @@ export type Admission =
       readonly allows: (device: DeviceRef) => boolean;
       /** At a device listener: the verified user, if the client does not name it. */
       readonly user?: string;
+      /** What the login has learned about the client's secret, such as when it was issued. */
       readonly pass?: LoginPass | undefined;
     }
   | {
@@ -163,7 +168,8 @@ export interface DeviceClientHandlers {
    */
   isChecking?(): boolean;
   /**
-   * Whether the name belongs to a known product, or has reported here. On a broker, other names may be ordinary topics.
+   * Whether the name is certainly that of a device: its product is known, or it has reported to this gateway. On a
+   * broker, a topic that only looks like that of a device may be an ordinary one.
    */
   isDevice?(device: DeviceRef): boolean;
   /**
@@ -191,7 +197,10 @@ export interface DeviceClientHandlers {
  */
 export type DisconnectReason = 'left' | 'lost' | 'silent' | 'protocol' | CloseReason;
 
-/** What happened to a device's message. `no-subscribers`: accepted, but nobody subscribes to it. `retry`: not accepted, send it again. */
+/**
+ * What happened to a device's message. `taken`: accepted. `no-subscribers`: accepted, but nobody subscribes to it.
+ * `retry`: not accepted, send it again.
+ */
 export type MessageOutcome =
   | 'taken'
   | 'no-subscribers'
@@ -210,7 +219,7 @@ export interface TransportMessage {
   readonly payload: Uint8Array;
   /** Quality of service: 0 at most once, 1 at least once, 2 exactly once. Messages to a client are sent with 0 or 1. */
   readonly qos: 0 | 1 | 2;
-  /** The message replaces the retained one of its topic. Only for owners that offer this feature. */
+  /** The message replaces the retained one of its topic. Only on listeners that support retained messages. */
   readonly retain?: boolean;
   /**
    * True if another broker has retained the message since an unknown time. It updates latest values and states, but
@@ -218,8 +227,8 @@ export interface TransportMessage {
    */
   readonly isRetained?: boolean | undefined;
   /**
-   * With `isRetained`: a tool has copied the message here. It changes no device, because the device may already have
-   * sent newer values here.
+   * With `isRetained`: a tool has copied the message into this cluster. It changes no device, because the device may
+   * already have sent newer values to this cluster.
    */
   readonly isCopy?: boolean | undefined;
   /** With `isRetained`: only the states of the children of this device count. */
@@ -310,7 +319,10 @@ export interface DeviceOrigin {
   readonly onlineForMs?: number | undefined;
   /** When the device measured: milliseconds since 1970, or else seconds, microseconds or nanoseconds. @defaultValue the time of arrival */
   readonly timeMs?: number | undefined;
-  /** Set if the item only repeats known state. It is then treated like a retained message of this topic. */
+  /**
+   * Set if the item only repeats known state. It is then handled as if it came from a retained message on the topic
+   * given here.
+   */
   readonly retainedAs?: string | undefined;
 }
 
@@ -385,7 +397,7 @@ export interface DirectoryQuestion {
   readonly children?: readonly string[];
   /** The parent that makes the query. It gets no data unless the device's entry names it. */
   readonly via?: DeviceRef | undefined;
-  /** A request to the other features of the cluster. */
+  /** A request that another feature serves, such as for desired values or firmware. */
   readonly asks?: DeviceServiceRequest;
 }
 
@@ -424,7 +436,7 @@ export interface RequestRoute {
   readonly payloadAt?: (offset: number, length: number) => Uint8Array;
   /** HTTP: longest wait for a command. After it, the response is 408. */
   readonly waitMs?: number;
-  /** CoAP: a command is sent without its topic. */
+  /** CoAP: the protocol has its own format for commands, so a command is sent without its topic. */
   readonly isOwnForm?: boolean;
 }
 
@@ -515,18 +527,21 @@ export interface DeviceProtocol {
   decode(message: TransportMessage, client: DeviceClient): Decoded;
   /** The device whose commands match this topic filter, or `undefined` if the filter is for something else. */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined;
-  /** Grants a filter that names no single device: the commands of many devices, or a topic that devices insist on. */
+  /**
+   * Whether to grant a filter that names no single device: one for the commands of many devices, or one without which
+   * some devices refuse to work.
+   */
   grantsFilter?(filter: string, client: DeviceClient): boolean;
   /**
-   * With several protocols on a listener: whether the filter is for topics of this one, so that later ones do not
-   * mistake it for a device.
+   * With several protocols on a listener: whether the filter is for topics of this protocol. Later protocols then do
+   * not get the filter, so they cannot mistake it for the command topic of one of their devices.
    */
   claimsFilter?(filter: string): boolean;
   /** With several protocols on a listener: whether the others are tried first for this topic or filter. */
   yieldsTopic?(topic: string): boolean;
   /**
-   * Whether all devices use this topic, each for itself. A broker forwards its messages to no subscriber, and sends
-   * commands on it regardless of read permissions.
+   * Whether all devices use this same topic for their own traffic, so that only the connection identifies the device. A
+   * broker forwards its messages to no subscriber, and sends commands on it regardless of read permissions.
    */
   isPrivateTopic?(topic: string): boolean;
   /** Finds topic and login in a request of HTTP or CoAP. Without a result, the path is the topic. */
@@ -539,12 +554,13 @@ export interface DeviceProtocol {
 }
 
 /**
- * An MQTT message that announces whether the host that receives device data is online. Our own listeners send it to
- * each client that subscribes. At another broker it is retained, and is the will of the connection. Its functions MUST
- * NOT throw.
+ * An MQTT message that announces whether the application that receives device data (the _host_, as in Sparkplug) is
+ * online. Our own listeners send it to each client that subscribes. At another broker it is retained, and is the will
+ * of our connection. The functions MUST NOT throw.
  */
 export interface HostState {
   readonly topic: string;
+  /** Whether a subscription with this filter matches `topic`. */
   isInFilter(filter: string): boolean;
   /** Encodes the state. `sinceMs` is the same for both states of one connection. */
   write(isOnline: boolean, sinceMs: number): Uint8Array;

@@ -26,6 +26,8 @@ export async function protocolOfDocument(
   clock: Clock,
   codeKey: string | undefined,
 ): Promise<DeviceProtocol | undefined> {
+  // `texts` has the fields as they were written, before type conversion. `findSpelling` also finds the key in another
+  // spelling, such as a different letter case, which is refused below.
   const key = findSpelling('protocol', Object.keys(document.texts));
   if (key === undefined) return undefined;
   if (key !== 'protocol') throw new ClusterError('invalid-options', `${key}: write this field as protocol`);

@@ -63,10 +63,12 @@ export async function sendStatesToHub(
 export function receiveEdgeStates(
   node: HostNode,
 ): (states: AsyncIterable<unknown>, edge: Principal) => AsyncIterable<true | ValuesRequest> {
+  // An edge may reconnect before its old stream has ended. The old stream must then not end its devices.
   const newest = new Map<string, unknown>();
   return async function* (states, edge) {
     const { name } = edge;
     let devices: EdgeDevices | undefined;
+    // Charges what this stream uses to the quotas of the edge's account.
     const holding = usageOf(node).open(edge);
     const admits = createHeapCheck(holding);
     newest.set(name, states);
@@ -79,6 +81,7 @@ export function receiveEdgeStates(
           mayReportState: (device) => mayReportState(edge, device) && admits(device),
           quota: edge.quotas.devicesMax === undefined ? undefined : holding,
           mayReport: (device) => edge.allows('edge-publish', reportTopic(device)),
+          // `answer` is the permission to handle requests on a topic.
           mayCommand: (topic) => edge.allows('answer', topic),
         });
         const request = await devices.take(state);
@@ -135,6 +138,7 @@ function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
     }
     known.add(name);
     holding.add('devices', 0, edgeDeviceBytes);
+    // The directory record stays after the edge has disconnected, so it is charged separately.
     holding.chargeLeftover(name, heapCosts.record);
     return true;
   };

@@ -13,6 +13,7 @@ export async function findRemovals(
   devices: readonly DeviceRef[],
 ): Promise<readonly (number | undefined)[]> {
   const names = devices.map(({ product, id }) => findName({ product, id }));
+  // `Holders` is the RPC client for the nodes that run the directory.
   const times = new Map(await new Holders(node).removals(names.filter((name) => name !== undefined)));
   return names.map((name) => times.get(name ?? ''));
 }

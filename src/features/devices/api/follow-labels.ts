@@ -49,6 +49,7 @@ function followerOf(node: HostNode): LabelFollower {
  * events, and rereads the directory periodically and after gaps.
  */
 class LabelFollower {
+  /** False until the labels for the current selectors have been read once. */
   isRead = true;
   readonly #node: HostNode;
   /** The label selectors of each account that has any, with cluster-wide names. */
@@ -73,6 +74,7 @@ class LabelFollower {
   }
 
   #onAccount(account: string): void {
+    // `devices` selects the devices that the account may use, and `speak` those that it may send messages for.
     const { devices, speak = [] } = this.#node.parts.access.rightsOf(account);
     const { tenant } = readLoginName(account);
     const own = [...devices, ...speak].filter(isLabelSelector).map((selector) => toClusterName(tenant, selector));
@@ -82,6 +84,7 @@ class LabelFollower {
     if (selectors.join('\n') !== this.#selectors.join('\n')) this.#follow(selectors);
   }
 
+  /** Restarts the subscription and the periodic read for new selectors. An empty list only stops them. */
   #follow(selectors: readonly string[]): void {
     const { parts } = this.#node;
     // This uses `clusterParts`, because a hub serves edges before the node has started.
@@ -132,6 +135,7 @@ class LabelFollower {
     const client = rpc.client(devicesContract);
     const found = new Map<string, Labels>();
     for await (const { devices } of eachPage((after) => client.list({ scope: this.#selectors, after, limit: 1000 }))) {
+      // A newer read or a change of the selectors has superseded this read.
       if (this.#changedDuringRead !== changed) return;
       for (const { device, labels = {} } of devices) found.set(device, labels);
     }

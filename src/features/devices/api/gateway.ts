@@ -130,14 +130,16 @@ export class GatewayOnNode implements NodeGateway {
     try {
       await this.#node.startup.whenReady();
       this.#open = await openGateway(this.#node, this.#options);
-      // Register the stop hook again, so that the node stops the gateway before the rules whose start it has waited
-      // for.
+      // Stop hooks run in reverse order. Registering this one again makes the node stop the gateway before the rules
+      // that started during the wait above, so that those rules still get its last messages.
       if (this.#node.state === 'running') {
         this.#removeStopHook();
         this.#removeStopHook = this.#node.parts.onStop('gateway', () => this.stop());
       }
       // The gateway may have been stopped while its modules were loading.
       if (this.#stopping !== undefined) return;
+      // A node must not serve devices if its acknowledgements would guarantee less than those of the cluster that it
+      // has joined. Check that now, and stop if it becomes true later.
       checkMayAcknowledge(this.#node);
       this.#unwatch = onClientsRefused(this.#node, () => {
         this.stop().catch((error: unknown) => this.#node.parts.logger.error('a gateway failed to stop', { error }));
@@ -192,12 +194,15 @@ export async function openGateway(
     const { device, secret, verify } = claimed;
     const account = `${device.product}/${device.id}`;
     const bytes = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
+    // A login with a secret or a signature is subject to the limit on wrong guesses. `isRight` says whether the secret
+    // was correct (`undefined` if unknown), and `held` is the verdict for a throttled attempt.
     const verdict = await ((secret ?? verify) === undefined
       ? devices.login(claimed)
       : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(claimed), {
           isRight: (result) => (result === 'unavailable' ? undefined : result === 'admitted'),
           held: () => 'unavailable' as const,
         }));
+    // `undefined` means that the device is admitted.
     return verdict === 'admitted' ? undefined : verdict;
   };
   const { clock, random, logger } = parts;

@@ -32,12 +32,14 @@ export interface NotesDeps {
   readonly isOnElsewhere: () => boolean;
 }
 
-/** As with trace spans, this header limits delivery to patterns that name the topic explicitly. */
+/**
+ * With this header, an event goes only to subscriptions that name its topic explicitly, and not to catch-all patterns.
+ */
 const headers = { [traceTopicHeader]: '' };
 
 /**
- * Publishes commands and alarm changes as events, called notes, so that the device history can record them next to the
- * readings. They have no bus event of their own. External clients cannot publish on these topics:
+ * Publishes commands and alarm changes as internal events, called notes, so that the device history can record them
+ * next to the readings. No other bus event carries this information. External clients cannot publish on these topics:
  *
  * - `/scalebus/history/{product}/{device}/command`
  * - `/scalebus/history/{product}/{device}/alarm`
@@ -79,6 +81,7 @@ export class HistoryNotes {
         bus().publish(topic, value, { headers });
         return true;
       }
+      // Both calls wait until the note is stored, which is the outcome `kept`. `keepOutput` also deduplicates by id.
       const outcome = await (id === undefined
         ? durablePublisher.keep(topic, value, { headers })
         : durablePublisher.keepOutput(topic, value, { headers, id }).outcome);

@@ -26,14 +26,16 @@ export function guardLogin<Result>(
   attempt: ConnectAttempt & Pick<LoginAttempt, 'hidesAccount' | 'isClientName'>,
   check: () => Result | Promise<Result>,
 ): Promise<Result | ThrottledLogin> {
-  // By default failures are also counted per client id, because a login may look up the secret by client id and accept
-  // any user name.
+  // `isClientName` makes failures also count per client id. That is the default, because a login may look up the secret
+  // by client id and accept any user name.
   const { remote, user = '', clientId, password, hidesAccount, isClientName = true } = attempt;
-  // A transport without client ids passes the user name or the remote address instead.
+  // A transport without client ids fills that field with the user name or the remote address, which are already
+  // counted.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
   const login = { way, remote, account: user, hidesAccount, client, isClientName, secret: password };
   return guesses.guard<Result | ThrottledLogin>(login, check, {
     isRight: isSecretCorrect,
+    // The result for an attempt that is throttled.
     held: (isExpired) => ({ kind: 'refused', reason: isExpired ? 'bad-credentials' : 'unavailable' }),
   });
 }

@@ -14,6 +14,7 @@ import type { ProductModel } from './product.js';
  */
 export async function listProducts(work: GuestCommandRuntime): Promise<readonly ProductModel[]> {
   if ((await work.nodesOf(productsWire.service)).length > 0) return work.call(productsWire, undefined);
+  // `get` is the RPC method that lists resources.
   if ((await work.nodesOf(get.service)).length === 0) return [];
   return (await work.call(get, { filter: 'product' })).map(resourceToProduct);
 }
@@ -25,9 +26,11 @@ export async function listProducts(work: GuestCommandRuntime): Promise<readonly 
 function resourceToProduct({ id, text }: ResourceInfo): ProductModel {
   const [document] = parseYaml(text);
   const values = document?.values((file) => file);
+  // `value` has the parsed YAML values, and `typed` the same fields as the user wrote them.
   const [value, typed] = [values?.value, values?.typed].map((all) => ({
     kind: 'product',
     properties: readField(all, 'properties'),
   }));
+  // The id of a resource is `kind/name`.
   return finishNow(readProductInSlices(value, id.slice(id.indexOf('/') + 1), typed));
 }

@@ -20,13 +20,15 @@ export function* readProductDocument({
       { ...fields, kind: 'product', name },
       name,
       texts,
+      // The variables that secrets may refer to. The product of a tenant gets none.
       tenant === undefined ? undefined : {},
     );
   } catch (error) {
     throw locateError(source, [], error);
   }
-  // A provisioning request by key does not name a tenant. Only drafts are rejected: a stored product still starts,
-  // because its other fields work.
+  // A ThingsBoard provisioning request has only a key and names no tenant, so a tenant cannot use it. Only a document
+  // that is being submitted (`isDraft`) is rejected. A product that is already stored still starts, because its other
+  // fields work.
   if (tenant !== undefined && isDraft === true && readField(fields['provisioning'], 'key') !== undefined) {
     throw new ClusterError(
       'invalid-options',

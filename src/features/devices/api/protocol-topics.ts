@@ -20,6 +20,7 @@ import type { DeviceProtocol } from './device.js';
 export function listBrokerTopics(protocol: DeviceProtocol | undefined): readonly TopicOwner[] {
   if (protocol === undefined || protocol.name === 'json') return [];
   const shared = new Set(protocol.forTenants?.flatMap(({ topics = [] }) => topics));
+  // A topic that tenants cannot use is marked as belonging to the operator, who runs the cluster.
   return Array.from(protocol.topics ?? [], (owner) => (shared.has(owner) ? owner : { ...owner, isOfOperator: true }));
 }
 
@@ -34,8 +35,9 @@ export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined
   const listAnnounced = protocol?.listAnnounced;
   if (listAnnounced === undefined) return offer.end;
   const declared = new TopicOwners(owners);
-  // Filters the topics that devices announce. Otherwise a device could claim another protocol's topics, and hide them
-  // from the accounts that may access their devices.
+  // Some protocols let devices announce further topics at run time. Accept only those that no protocol uses already.
+  // Otherwise a device could claim the topics of other devices, and hide them from the accounts that may access those.
+  // `deviceLevels` has the third topic levels of the built-in JSON protocol.
   const isFree = ({ topic }: TopicOwner): boolean =>
     declared.findDevice(topic) === undefined && !deviceLevels.has(topic.split('/', 3)[2] ?? '');
   let offered: readonly TopicOwner[] | undefined;
@@ -131,6 +133,7 @@ class TopicFollower {
     };
   }
 
+  /** Replaces this node's service instance with one whose id is the hash of the current topics. */
   #register(): void {
     const topics = Array.from(this.#own, ({ owners }) => owners);
     const [id, earlier] = [toHash(topics), this.#registration];

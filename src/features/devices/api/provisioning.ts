@@ -36,6 +36,7 @@ export function withProvisioning(
 ): Authenticate {
   const products = productsOf(node);
   return async (attempt) => {
+    // The request carries its proof in its body, which is checked later. Until then the client may act for no device.
     if (attempt.isEnrolling === true && hasProvisioning(node)) return { kind: 'admitted', allows: () => false };
     const name = findName(attempt.user);
     if (name === undefined || products.find(nameToRef(name).product)?.provisioning === undefined) {

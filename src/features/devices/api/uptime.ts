@@ -10,8 +10,9 @@ import { readinessOf } from '../../../host/readiness.js';
 import { reconnectGraceMs, type Span, UptimeSpans } from '../machine/uptime-spans.js';
 
 /**
- * Tracks when the cluster was listening for devices, so that its own downtime does not count against timers that wait
- * for a device. See docs/decisions/0136-downtime-and-the-time-of-a-reading.md.
+ * Tracks when the cluster was listening for devices. Timeouts that wait for a device, such as offline alarms, are
+ * extended by the cluster's own downtime, because a device cannot report while nobody listens. See
+ * docs/decisions/0136-downtime-and-the-time-of-a-reading.md.
  */
 export interface Uptime {
   /** Registers a gateway that runs on this node, until the returned function is called. */
@@ -37,15 +38,17 @@ export interface Uptime {
 export const uptimeOf = perNode('uptime for devices', (host): Uptime => new NodeUptime(host));
 
 /**
- * Exchanges uptime spans between nodes. A node registers the service while it is ready. The instance id is `gateway` if
- * the node has a gateway and `node` otherwise, with the suffix `-busy` while logins are queueing. Spans are relative to
- * the time of the response, because clocks differ.
+ * Exchanges uptime spans, the `[from, to]` intervals in which the cluster was listening. A node registers the service
+ * while it is ready. The instance id is `gateway` if the node has a gateway (a listener for devices) and `node`
+ * otherwise, with the suffix `-busy` while logins are queueing. Spans are relative to the time of the response, because
+ * clocks differ.
  */
 const contract = defineService('scalebus.uptime', {
   version: '1.0.0',
   methods: { read: call<undefined, readonly Span[]>({ idempotent: true }) },
 });
 
+/** Where the spans are saved in the node's state store. */
 const [table, key] = ['uptime-1', 'spans'];
 const tickMs = 1000;
 const saveMs = 10_000;
@@ -125,6 +128,7 @@ class NodeUptime implements Uptime {
     // After a stall, device timers can fire before the next tick.
     if (now - this.#updatedAt > stallMs) this.#update();
     const dueAt = now - overdueMs;
+    // The deadline of the timeout when the outages since its start are not counted.
     const endAt = this.#uptimeSpans.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt, needsLogin);
     const isGatewayMissing = !this.#isUp && this.#offer !== undefined && now - this.#gatewaySeenAt > restartMs;
     if (isGatewayMissing && endAt > now) this.#errorLog.warn(noGatewayMessage, '', {});
@@ -146,6 +150,7 @@ class NodeUptime implements Uptime {
     const offers = clusterParts.rpc.instances(contract);
     const gateways = offers.filter(({ id }) => id.startsWith('gateway'));
     const hasStalled = now - this.#updatedAt > stallMs;
+    // After an outage or a stall, forget who was queried, so that the spans of all peers are fetched again.
     const queriedNodes = this.#isUp && !hasStalled ? this.#queriedNodes : undefined;
     if (gateways.length > 0) this.#gatewaySeenAt = now;
     const listening = now - this.#gatewaySeenAt < gatewayAwaitedMs ? gateways : offers;
@@ -153,7 +158,8 @@ class NodeUptime implements Uptime {
     if (this.#isUp) {
       const fromAt = hasStalled ? now : this.#updatedAt;
       this.#uptimeSpans.add([[fromAt, now]]);
-      // The span extends beyond the next tick. Otherwise a timer could expire between two ticks.
+      // If all listening nodes are busy, record a period of queueing logins. It extends beyond the next tick, because
+      // otherwise a timer could expire between two ticks.
       if (listening.every(({ id }) => id.endsWith('-busy'))) this.#uptimeSpans.addQueue([fromAt, now + 2 * tickMs]);
       this.#queriedNodes = new Set(offers.map(({ node }) => node));
       for (const node of this.#queriedNodes) {
@@ -189,6 +195,7 @@ class NodeUptime implements Uptime {
     const { rpc, parts } = this.#host;
     this.#openCalls += 1;
     try {
+      // `outsideCalls` detaches this request from the context of any RPC call that has triggered it.
       const spans = await outsideCalls(() => rpc.client(contract).read(undefined, { node, timeoutMs: 5000 }));
       this.#uptimeSpans.add(shift(spans, parts.clock.now()));
     } catch (error) {
@@ -219,6 +226,7 @@ class NodeUptime implements Uptime {
     const spans = shift(this.#uptimeSpans.spans, parts.clock.wallMs() - now).map((span) => span.map(Math.floor));
     this.#saveAt = now + saveMs;
     try {
+      // `exempt` allows the write even if the store is over its size limit.
       storage?.state.write([{ table, key, value: textToBytes(JSON.stringify(spans)) }], 'exempt');
     } catch (error) {
       this.#errorLog.warn('the uptime was not stored, so a restart may raise offline alarms: check the disk', '', {

@@ -92,6 +92,7 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
       .replaceAll(/\((?:required|optional)\)|[\s_.*#-]/g, ''),
   );
   const usable = hasProduct ? words.filter((word) => !ambiguousProductTitles.has(word)) : words;
+  // For each field, the first of its aliases that the file has.
   const fields = new Map(aliases.map(([field, names]) => [names.find((name) => usable.includes(name)), field]));
   return titles.map((title, index): Column => {
     const word = words[index] ?? '';

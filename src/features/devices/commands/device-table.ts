@@ -42,6 +42,8 @@ export class DeviceTable {
    */
   line({ device, entry: { parent, disabled, labels = {}, settings = {} } }: ExportedDevice): string {
     const { product, id } = nameToRef(device);
+    // A name that the import would misread goes into the JSON column: one that looks like a comment, repeats its
+    // product, or looks like a number that a spreadsheet has rounded.
     const isPlainName =
       isPlain(product) && isPlain(id) && !product.startsWith('# ') && !id.startsWith(`${product}/`) && !isRounded(id);
     const [ownLabels, moreLabels] = split(labels, (name, value) => this.#labels.has(name) && isPlain(value));
@@ -72,6 +74,7 @@ export class DeviceTable {
  * run of digits as a string.
  */
 export function toJsonLine(value: unknown): string {
+  // The pattern matches whole strings too, so that digits inside them are left alone.
   return escapeControls(JSON.stringify(value)).replaceAll(/"(?:[^"\\]|\\.)*"|[\d.e+-]+/g, (word) =>
     isLongInteger(word) ? Number(word).toExponential() : word,
   );
@@ -84,11 +87,13 @@ function isPlain(value: unknown): value is string {
   );
 }
 
+/** Whether the import would read a column with this title back as the same label or setting. */
 function isTitle(field: 'label' | 'setting', name: string): boolean {
   const [column] = findColumns([`${field}.${name}`]);
   return /^[\p{L}\p{N}_. -]+$/u.test(name) && isPlain(name) && column?.field === field && column.key === name;
 }
 
+/** Splits fields into those that have their own cell and the others, which are `undefined` if there are none. */
 function split<Value>(
   fields: Fields<Value>,
   hasCell: (name: string, value: Value) => boolean,

@@ -60,6 +60,7 @@ export function openDeviceFile(path: string, options: DeviceFileOptions & Workbo
 
 async function openWorkbook(bytes: Uint8Array, options: DeviceFileOptions & WorkbookOptions): Promise<DeviceFile> {
   const sheet = await readSheet(bytes, options, (rows) => hasDeviceHeader(bytesToText(sheetToCsv(rows)), options));
+  // A workbook is read as CSV. `exact` has the values of its numeric cells, whose format is unambiguous.
   const file = readDeviceFile(sheetToCsv(sheet.rows), { ...options, exact: sheet.exact });
   file.notes.push(...sheet.notes);
   return file;
@@ -142,6 +143,7 @@ async function* putRows<PutResult>(
   };
   printNotes();
   const strays = new SettingTypoDetector(products, delimiter);
+  // Warns of products and label values that differ from an earlier one only in details such as letter case.
   const spellings = new Spellings();
   for (const { name } of products) spellings.add('product', name);
   const noteProgress = createProgress(terminal);

@@ -76,10 +76,13 @@ interface Table extends Header {
 
 /** Number of lines that are searched for the header, because a title or similar may precede it. */
 const titleLinesMax = 20;
+/** Minimum number of characters that the CSV parser gets at a time. */
 const chunkLength = 16_384;
+/** Range of the entry hashes that `isFirst` packs together with a line number. */
 const hashRange = 2 ** 28;
 /** Matches an empty line or a comment among JSON lines. */
 const noJsonRow = /^\s*(?:$|#|\/\/)/;
+/** Matches a cell in a row of units below the header, such as `°C`, `kWh` or `(mm)`. */
 const unitCell = /^(?:-|%|°[CF]?|[kMm]?(?:Wh?|V|A|Pa|bar|g|m|s|l)|min|h|ppm|m³|[([].*[)\]])$/;
 /** Matches a cell in a row of totals, such as `1,218.25` or `3 devices`. */
 const sumCell = /^[-\p{Sc}\d.,'\s]+(?:(?<=\s)\S+)?$/u;
@@ -90,6 +93,7 @@ const lenientCsvOptions = { relax_column_count: true, relax_quotes: true, record
  * `invalid-value` if the file as a whole cannot be read.
  */
 export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {}): DeviceFile {
+  // The signature of a ZIP file, which includes XLSX.
   if (bytes[0] === 0x50 && bytes[1] === 0x4b && bytes[2] === 3) {
     throw invalid('this is a workbook or an archive: save it as CSV');
   }
@@ -109,6 +113,7 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
     const { name, settings } = model;
     if (settings !== undefined) typed.set(name, { settings, columns: withSettings(header.columns, model) });
   }
+  // For the list of columns that the user sees: a column counts as a setting if any possible product declares it.
   const candidateColumns = [...typed].flatMap(([name, { columns }]) => (name === (product ?? name) ? [columns] : []));
   const columns = header.columns.map(
     (one, at) => candidateColumns.find((own) => own[at]?.field === 'setting')?.[at] ?? one,
@@ -192,12 +197,14 @@ function* readRecords(
   header: Header,
 ): Generator<{ readonly line: number; readonly cells?: readonly string[]; readonly skipped?: string | undefined }> {
   const titles = header.columns.map(({ title }) => title);
+  // Line numbers begin at 1, and the body begins after the header.
   let [line, count] = [header.index + 2, 0];
   for (let start = 0; start < body.length;) {
     const { records, end, isOpen } = readChunk(body, start, header.delimiter);
     for (const record of records) {
       // Spreadsheets write ="007" to preserve leading zeros.
       const cells = record.map((cell) => cell.trim().replace(/^="(.*)"$/, '$1'));
+      // Skip rows without data, such as blank ones and repetitions of the header.
       if (!isFillerRow(cells, titles)) {
         const skipped = findSkipped(header, cells, count);
         yield { line, cells, skipped };
@@ -219,6 +226,7 @@ function findSkipped(header: Header, cells: readonly string[], count: number): s
   // A lower-case caption is not skipped, because a main meter may have the id `total`.
   if (!isTotalCaption(caption) || /^[a-z]/.test(caption) || !sums.every((cell) => sumCell.test(cell))) return undefined;
   if (id === caption) return `totals; if ${id} is a device, give it a product in its row`;
+  // The id cell of a row of totals is empty, or has the number of devices, as in `3 devices`.
   return id === '' || id.split(' ')[0] === String(count) ? 'totals' : undefined;
 }
 
@@ -327,6 +335,7 @@ function readRow(table: Table, cells: readonly string[]): { device: string; entr
   let { columns } = table;
   const stray = cells.findIndex((cell, index) => cell !== '' && (columns[index]?.title ?? '') === '');
   if (stray > 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
+  // Returns `[key, value]` for each non-empty cell of a field.
   const pairs = (requestedField: Column['field']): (readonly [string, string])[] =>
     columns.flatMap(({ field, key, secondKey, title }, index) => {
       const cell = cells[index] ?? '';
@@ -336,11 +345,13 @@ function readRow(table: Table, cells: readonly string[]): { device: string; entr
       return (secondKey === undefined ? [key] : [key, secondKey]).map((name) => [name, text] as const);
     });
   const one = (field: Column['field']): string | undefined => pairs(field)[0]?.[1];
+  // The `rest` column has, as JSON, whatever an export could not put into the other cells.
   const { device: named, entry: more } = readJsonRow(one('rest') ?? '{}', `the cell ${restTitle}`);
   const isNamedInJson = named !== undefined && one('id') === undefined;
   const device = isNamedInJson ? toName(named) : readName(one('product') ?? table.product, one('id'));
   const product = device.slice(0, device.indexOf('/'));
   const typed = table.typed.get(product);
+  // Now that the product is known, switch to its columns, in which its declared settings are recognized.
   if (typed !== undefined) ({ columns } = checkHeader({ ...table, columns: typed.columns }));
   const parent = one('parent');
   if (isRounded(parent)) throw roundedError(`the parent to ${parent}`);

@@ -62,6 +62,7 @@ export async function runSimulation(work: NodeCommandRuntime, input: SimulateInp
   }
 }
 
+/** Reads the model from a file if the argument looks like a path, and otherwise from the cluster. */
 async function findProduct(work: NodeCommandRuntime, given: string): Promise<ProductModel> {
   if (/[/\\]|\.(?:ya?ml|json)$/i.test(given) || (existsSync(given) && statSync(given).isFile())) {
     return readOneProduct(given);
@@ -109,6 +110,7 @@ async function readPasswords(path: string, product: string): Promise<Passwords> 
   return found;
 }
 
+/** Shows the status periodically until the simulation ends or `forMs` has passed, and then prints a summary. */
 async function watch(work: CommandRuntime, simulation: DeviceSimulation, forMs = Infinity): Promise<void> {
   const { terminal } = work;
   const clock = new NodeClock();

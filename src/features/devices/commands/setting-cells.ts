@@ -57,6 +57,7 @@ export function checkOneNumber(title: string, cell: string, delimiter: string): 
   throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole}${rest} or ${whole}.${rest}0`);
 }
 
+/** Whether the separator in a number such as `1,250` could be either a decimal or a thousands separator. */
 function isAmbiguous(cell: string, delimiter: string | undefined): boolean {
   const sign = /^[-\u2212]?[1-9]\d{0,2}([.,])\d{3}$/.exec(cell)?.[1];
   return sign === ',' || (sign === '.' && delimiter === ';');
@@ -86,6 +87,7 @@ export class SettingFormats {
   readNumber(title: string, cell: string): string {
     const meanings = this.#numbers.read(title, cell);
     if (meanings.length < 2) return meanings[0] ?? cell;
+    // The two readings are, for example, `1250` and `1.250`. A trailing zero makes the second one unambiguous.
     const [whole, fraction] = meanings.toSorted((one, other) => one.length - other.length);
     throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole} or ${fraction}0`);
   }

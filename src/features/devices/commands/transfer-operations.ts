@@ -1,3 +1,9 @@
+/**
+ * Declares the CLI commands and HTTP routes for importing and exporting devices. A `Wire` is an RPC method of the
+ * device directory. In an operation, `right` is the required permission, `answer` serves the HTTP request, `relay`
+ * serves a client's RPC call, and `differs` documents how the route differs from its command.
+ */
+
 import { call, type MethodDefinition } from '../../../cluster/rpc/contract.js';
 import { choice, fields, path } from '../../../config/kinds.js';
 import { readField } from '../../../base/errors.js';
@@ -34,6 +40,7 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
   const tryInScope = async (input: Put, { invoke, caller }: OperationRequest): Promise<DevicePutTrial> => {
     const parent = readField(input.entry, 'parent');
     if (caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
+      // Rejects if the parent is outside the devices that the caller may use.
       await invoke(wires.get, inScope({ device: parent }, caller));
     }
     return invoke(tryPut, inScope(input, caller));

@@ -23,7 +23,10 @@ import type { Checked, Product } from '../api/product.js';
 import type { CommandRuntime } from '../../../host/commands/command.js';
 import { loadProtocols } from './load-protocols.js';
 
-/** A flag whose position on the command line matters: a topic or a message. */
+/**
+ * A flag whose position on the command line matters: a topic or a message. `typed` lists the flags in the order in
+ * which the user gave them.
+ */
 type DryRunStep = CommandRuntime['typed'][number];
 
 /** The flags of `scalebus protocol try` whose position does not matter. */
@@ -48,6 +51,7 @@ export async function tryProtocol(work: CommandRuntime, source: string, flags: D
   const models = await readProductFiles(flags.product === undefined ? [] : [flags.product], warn);
   const products = models.map((model) => new CheckedProduct(model, { metrics: noMetrics, logger: silentLogger }));
   const dryRun = new ProtocolDryRun(protocol, products, (fields) => work.print(fields, toLine(fields)));
+  // Messages before the first `--topic` use that topic too.
   let topic = steps.find(({ flag }) => flag === 'topic')?.text;
   for (const step of steps) {
     if (step.flag === 'topic') topic = step.text;
@@ -70,6 +74,7 @@ class ProtocolDryRun {
   readonly #print: (fields: Fields) => void;
   readonly #framer: Framer | undefined;
   readonly #hasDelimiter: boolean;
+  /** The devices of the decoded messages, from which `command` picks its target. */
   readonly #seenOrigins: DeviceOrigin[] = [];
   readonly #client: DeviceClient = {
     clientId: 'try',
@@ -109,6 +114,7 @@ class ProtocolDryRun {
     }
   }
 
+  /** Encodes a command for the named device, or else for the device of the last message. */
   command(name: string, given: unknown, named: string | undefined): void {
     const { device, via } =
       this.#seenOrigins.findLast((one) => named === undefined || toName(one.device) === named) ?? toOrigin(named);
@@ -138,6 +144,7 @@ class ProtocolDryRun {
 
   #show(item: DecodedItem): void {
     if (item.kind === 'send') return this.#send(item.message);
+    // The protocol decodes a large message in parts.
     if (item.kind === 'more') {
       const rest = this.#protocol.readMore(item.read, this.#client);
       return 'fault' in rest ? this.#fail('refused', rest.why) : [rest].flat().forEach((next) => this.#show(next));
@@ -207,6 +214,7 @@ function toName({ product, id }: DeviceRef): string {
   return `${product}/${id}`;
 }
 
+/** Fields that are printed as `name=value`. The others show only their value. */
 const labelled: ReadonlySet<string> = new Set(['via', 'timeMs', 'onlineForMs', 'commandId', 'success']);
 
 function toLine(fields: Fields): string {
@@ -218,6 +226,7 @@ function toLine(fields: Fields): string {
     .join(' ');
 }
 
+/** Converts a device's timestamp, which may be in seconds or another unit, to milliseconds if it is plausible. */
 function toShownTime(count: number | undefined): number | undefined {
   return count === undefined ? undefined : (findEpochMs(count) ?? count);
 }

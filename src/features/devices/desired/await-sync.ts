@@ -53,6 +53,7 @@ export async function awaitSync(
     const sums = {
       inSync: synced.all,
       pending: pending.online,
+      // Pending devices that are not online. The command does not wait for them.
       away: pending.all - pending.online,
       refused: refused.all,
     };

@@ -22,7 +22,9 @@ interface Layer {
   readonly isOfLabel: boolean;
 }
 
+/** Maximum number of labels of one device whose desired values are applied. */
 const labelsMax = 16;
+/** Maximum number of cached goals. */
 const cachedMax = 256;
 
 /**
@@ -54,8 +56,8 @@ export class DesiredCache {
   }
 
   /**
-   * Replaces all rows. Returns the tenants whose desired values have changed, where `undefined` stands for the
-   * operator.
+   * Replaces all rows. Returns the tenants whose desired values have changed. `undefined` stands for the targets that
+   * belong to no tenant.
    */
   replace(rows: ReadonlyMap<string, Uint8Array>): ReadonlySet<string | undefined> {
     const tenants = new Set<string | undefined>();
@@ -98,7 +100,10 @@ export class DesiredCache {
       .map((target) => Object.assign({ target }, this.find(target)));
   }
 
-  /** Returns the goal of a device, or `undefined` if it has no desired values. Runs for each write of a record. */
+  /**
+   * Returns the goal of a device, or `undefined` if it has no desired values. The record's `wish` has the device's own
+   * desired values. Runs for each write of a record.
+   */
   findGoal(name: string, { entry, wish }: DeviceRecord): Goal | undefined {
     const targets = this.#activeTargets.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
     const own = hasValues(wish) ? wish : undefined;
@@ -130,7 +135,8 @@ export class DesiredCache {
     const ofLabels = Object.keys(labels)
       .toSorted()
       .map((label) => toClusterName(tenant, `${label}=${labels[label]}`))
-      // Check with `selects`, because a label's name can look like the name of a tenant's label.
+      // The label of a device outside any tenant could be named so that it looks like the target of a tenant. `selects`
+      // rules that out.
       .filter((target) => this.#activeTargets.has(target) && isLabelSelector(target) && selects(target, name, labels));
     const ofProduct = `${name.slice(0, name.indexOf('/'))}/*`;
     return this.#activeTargets.has(ofProduct) ? [...ofLabels, ofProduct] : ofLabels;
@@ -171,6 +177,7 @@ function joinLayers(
   return values.size === 0 && error === undefined ? undefined : toGoal(values, options, error);
 }
 
+/** True if the product's model lists properties, but not this one. */
 function isPropertyMissing(product: Product | undefined, name: string): boolean {
   return product?.model.properties !== undefined && !hasProperty(product, name);
 }
@@ -191,6 +198,7 @@ function toGoal(
 ): Goal {
   const sorted = [...values.keys()].toSorted().map((name) => [name, values.get(name), options.get(name)]);
   const text = JSON.stringify([sorted, error]);
+  // Combine two 32-bit hashes into 52 bits. Adding 1 avoids 0, which means that a device has no goal.
   const digest = (hashText(text) >>> 0) * 2 ** 20 + (hashText(text, 1) >>> 12) + 1;
   return { values: Object.fromEntries(values), options: Object.fromEntries(options), digest, fault: error };
 }

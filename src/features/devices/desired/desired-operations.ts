@@ -53,6 +53,7 @@ export const desiredOperations = [
     }),
     wire: setWire,
     send: inScope<SetInput>,
+    // `relay` serves a client's RPC call, and `tenants` translates between a tenant's names and the cluster's.
     relay: callInScope,
     tenants: { input: toClusterTarget, output: toTenantValues },
     http: 'POST /api/devices/want',

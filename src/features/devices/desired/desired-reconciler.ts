@@ -14,8 +14,9 @@ import { DueNames } from './machine/due-names.js';
 import { type Reviewed, DesiredWriter } from './desired-writer.js';
 
 /**
- * Bounds on the memory that one node uses, however many devices are pending. `lateMs` is the delay before a slot is
- * scanned again for the devices that did not fit.
+ * Bounds on the memory that one node uses, however many devices are pending: concurrent writes (`writesMax`), queued
+ * writes that are due (`readyMax`), and those due later (`waitingMax`). `lateMs` is the delay before a slot is scanned
+ * again for the devices that did not fit.
  */
 export const reconcilerLimits = { writesMax: 512, readyMax: 8192, waitingMax: 50_000, lateMs: 300_000 };
 
@@ -46,11 +47,11 @@ export class DesiredReconciler implements RecordReviewer {
   readonly #due = new DueNames(reconcilerLimits);
   readonly #writing = new Set<string>();
   /**
-   * Slots that wait for a walk, each with the number of the first change that it has not seen. With 0, the walk reviews
-   * all records.
+   * Slots that wait for a walk, each with the number of the first change of desired values that the slot has not seen.
+   * The walk reviews only the records of tenants with that change or a later one. With 0, it reviews all records.
    */
   readonly #toWalk = new Map<number, number>();
-  /** Number of the last change to each tenant's desired values. `undefined` stands for the operator. */
+  /** Number of the last change to each tenant's desired values. `undefined` stands for devices outside any tenant. */
   readonly #lastChanges = new Map<string | undefined, number>();
   /** Counter that numbers the changes of desired values, starting at 1. */
   #changes = 0;
@@ -87,12 +88,17 @@ export class DesiredReconciler implements RecordReviewer {
     return this.#due.size + this.#writing.size;
   }
 
+  /** Returns the record with its sync state updated, and schedules a write to the device if one is needed. */
   revise(name: string, record: DeviceRecord): DeviceRecord {
     const { sync, write } = this.#review(name, record);
     this.#schedule(name, write);
     return sync === record.sync ? record : { ...record, sync };
   }
 
+  /**
+   * Returns the desired state of a device for a query. `isStored` is false if the record must be written first, because
+   * its sync state is outdated.
+   */
   describe(
     name: string,
     record: DeviceRecord,
@@ -101,12 +107,14 @@ export class DesiredReconciler implements RecordReviewer {
     const isStored = sync === record.sync || !isKnown(record);
     if (goal === undefined || sync?.state === undefined) return { wanted: undefined, isStored };
     const tenant = findTenant(name);
+    // `fault` is the reason why some desired values were omitted from the goal.
     const error =
       tenant === undefined || goal.fault === undefined ? goal.fault : stripTenantPrefixes(tenant, goal.fault);
     const { version, state, refusal } = sync;
     return { wanted: withoutUndefined({ version, values: goal.values, state, why: error ?? refusal }), isStored };
   }
 
+  /** True if the stored sync states of a slot reflect the current desired values and models. */
   isCurrent(slot: number): boolean {
     this.followModels();
     return !this.#stale.has(slot) && this.#walking.get(slot) !== true;
@@ -173,6 +181,7 @@ export class DesiredReconciler implements RecordReviewer {
     if (write === undefined) return this.#due.delete(name);
     const nowMs = this.#context.clock.wallMs();
     if (this.#due.set(name, write.dueMs, nowMs)) return this.#wake(write.dueMs - nowMs);
+    // The queue is full, so a later walk must find the device again.
     const slot = this.#records.role.slotOf(name);
     if (write.dueMs <= nowMs) this.#walkSoon(slot);
     else this.#walkLater(slot, reconcilerLimits.lateMs);

@@ -44,8 +44,10 @@ interface Handled<Kind extends keyof TableCalls> extends Pick<CallResult, 'other
   readonly answer: TableCalls[Kind][1];
 }
 
+/** Limits for the rows that belong to no tenant, but to the operator of the cluster. */
 const operatorLimits = { targets: 2000, bytes: 256 * 1024 };
 const tenantLimits = { targets: 200, bytes: 64 * 1024 };
+/** Limit for the rows of all tenants together. */
 const tenantsBytesMax = 4 * 1024 * 1024;
 /** Maximum number of tombstones, for the operator and for each tenant. */
 const tombstonesMax = 200;
@@ -135,6 +137,7 @@ export class DesiredTable {
 
   #change(target: string, { known, ...change }: KnownChange): Handled<'change'> {
     const stored = this.#decode(this.#role.read(target));
+    // 0 is the only slot of the role.
     const current = this.#role.isPartial(0) && known.changedMs > stored.changedMs ? known : stored;
     const spec = applyDesiredChange(current, change, this.#context.clock.wallMs());
     if (spec === stored) return { answer: { wish: spec, isChanged: false } };
@@ -196,6 +199,7 @@ export class DesiredTable {
     if (tenant !== undefined && used.ofTenants > tenantsBytesMax) {
       throw new ClusterError('overloaded', 'the cluster cannot store more desired values of tenants');
     }
+    // The error, if the node has no storage space for more.
     const error = this.#role.findRoomFault?.(0);
     if (error !== undefined) throw error;
   }
@@ -203,6 +207,7 @@ export class DesiredTable {
   /** Lists the other tombstones of the target's tenant that are too old or exceed `tombstonesMax`. */
   #listExpiredTombstones(target: string): readonly string[] {
     const tenant = findTenant(target);
+    // `cautiousMs` is the wall time minus the uncertainty of the clock, and `forgetS` the lifetime of a tombstone.
     const oldMs = cautiousMs(this.#context.clock) - 1000 * forgetS;
     return [...this.#role.records(0)]
       .filter(([other, bytes]) => other !== target && findTenant(other) === tenant && isRemoved(bytes, this.#deps.wire))
@@ -212,6 +217,7 @@ export class DesiredTable {
       .map(({ other }) => other);
   }
 
+  /** Merges the versions of a row from the sides of a partition. Calls `dropped` if a different version loses. */
   #merge(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
     const [winner, ...others] = sides
       .map(({ value }) => value)

@@ -88,6 +88,7 @@ export class DesiredWriter {
     const { records } = this.#owner;
     const record = records.read(name);
     const { claim } = record;
+    // `isOld` marks a node of an earlier release, which cannot be queried.
     if ((record.sync?.tries ?? 0) === 0 || claim?.session === undefined || claim.isOld === true) return;
     const unsent = await this.#holders
       .activity(claim.node, name)
@@ -127,6 +128,7 @@ export class DesiredWriter {
       wait: 'replied',
       timeoutMs: replyTimeoutMs,
     });
+    // Record the command in the device's history only if it may have been sent.
     if (!canBeQueued(outcome) && !isInvalid(outcome)) note?.(outcome);
     return outcome;
   }
@@ -137,6 +139,7 @@ function isInvalid(outcome: DeviceCommandOutcome): boolean {
 }
 
 function toWriteResult(name: string, outcome: DeviceCommandOutcome, countsAsDelivery: boolean): WriteResult {
+  // `taken` means that the device has accepted the write.
   if (outcome.status !== 'failed') return { kind: 'taken', countsAsDelivery };
   if (outcome.reason !== 'refused' && outcome.reason !== 'invalid') {
     return { kind: canBeQueued(outcome) ? 'unsent' : 'unknown' };

@@ -46,6 +46,7 @@ const restoreBatchSize = 64;
  * sends the writes to the devices whose records this node owns.
  */
 class NodeDesiredState implements RunningDesiredState {
+  /** Resolves when the table has been read for the first time. */
   readonly known: Promise<void>;
   readonly #parts: DesiredStateParts;
   readonly #products: Products;
@@ -144,6 +145,7 @@ class NodeDesiredState implements RunningDesiredState {
    * days offline, along with its desired values.
    */
   async #register(name: string): Promise<void> {
+    // A record has a `claim` once its device has connected.
     const { entry, claim } = (await this.#parts.owner.call(name, 'get', {})).record;
     if (entry === undefined && claim !== undefined) await this.#parts.put(name);
   }
@@ -159,11 +161,13 @@ class NodeDesiredState implements RunningDesiredState {
       throw new ClusterError('not-found', `the cluster knows no device ${name}; add it with scalebus device put`);
     }
     const current = before.wish ?? emptySpec;
-    // The timestamp must not precede the last removal of the device, or a merge would drop the values.
+    // The timestamp must not precede the last removal of the device (`removed`, in microseconds), or a merge after a
+    // partition would drop the values.
     const spec = applyDesiredChange(current, change, Math.max(context.clock.wallMs(), (before.removed ?? 0) / 1000));
     if (spec === current) return { wish: spec, isChanged: false };
     checkSize(spec.values);
     const findGrowth = (): number => deps.wire.encode(spec).length - deps.wire.encode(current).length;
+    // Throws if memory is short. `asked` marks a change that a caller has requested, and that may therefore be refused.
     throwRefusal(owner.records.findRefusal(name, 'asked', findGrowth));
     await owner.records.write([{ name, before, after: { ...before, wish: spec } }]);
     return { wish: spec, isChanged: true };

@@ -83,6 +83,7 @@ export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop)
   const byName = new Map(older.values.map((value) => [value[0], value]));
   for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value, onDrop));
   let capacity = valuesSizeMax;
+  // Keep the newest values that fit within the limits.
   const values = [...byName.values()]
     .toSorted((one, other) => other[1] - one[1])
     .filter(([name, , value], index) => index < propertiesMax && (capacity -= name.length + sizeOf(value, 0)) >= 0);
@@ -145,7 +146,8 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
 }
 
 /**
- * Finds the value to remember next to a `null`. Only a short one qualifies, so it need not count towards the limits.
+ * Finds the last real value before a `null`, for index 5 of `LastValue`. Only a short value qualifies, so that it need
+ * not count towards the size limits.
  */
 function findReplaced(earlier: LastValue, { 5: own }: LastValue): LastValue | undefined {
   const other = earlier[2] === null ? earlier[5] : earlier;

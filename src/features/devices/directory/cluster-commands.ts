@@ -142,14 +142,18 @@ export class ClusterCommands {
     signal: AbortSignal | undefined,
   ): Promise<DeviceCommandOutcome | undefined> {
     const outcome = await this.#sender.sendTo(this.#context.self.name, held.name, order, signal);
+    // Such a device has no connection of its own, so it has `onlineForMs`, and a topic from which its command topic is
+    // derived.
     const mayRelay = held.onlineForMs !== undefined && held.port.topic !== undefined;
     return outcome !== undefined && mayRelay && isUnreachable(outcome) ? undefined : outcome;
   }
 
+  /** Sends a command to all matching devices with bounded concurrency, and yields the outcomes as they arrive. */
   async *sendAll(filter: ScopedFilter, plan: CommandPlan): AsyncGenerator<NamedOutcome, undefined> {
     checkFilter(filter);
     const outcomes = new PushQueue<NamedOutcome>();
     let open = 0;
+    // Yields outcomes until at most the given number of commands is in flight.
     const drain = async function* (openMax: number): AsyncGenerator<NamedOutcome, undefined> {
       for (; open > openMax; open -= 1) {
         const { value } = await outcomes.next();
@@ -201,6 +205,7 @@ export class ClusterCommands {
   async #enqueue(name: string, order: OutgoingCommand, keepMs: number): Promise<DeviceCommandOutcome> {
     const { clock, self } = this.#context;
     const queuedMs = clock.wallMs();
+    // `versions` yields increasing numbers, which makes the id unique.
     const id = `${self.name}-${this.#held.versions.next(queuedMs).toString(36)}`;
     try {
       await this.#owners.call(name, 'keep', { ...order, id, keptMs: queuedMs, untilMs: queuedMs + keepMs });

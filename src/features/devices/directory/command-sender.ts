@@ -40,8 +40,8 @@ export class CommandSender {
     // The record may be slightly stale, so query the nodes themselves.
     const found = await this.#holders.find(name);
     const second = found === undefined ? undefined : await this.sendTo(found, name, order, signal);
-    // Without a claim, fall back to the bus: a node of an earlier release does not announce the devices that it had
-    // before the first upgraded node joined.
+    // Without a claim, fall back to a request on the bus. The device may be at a node of an earlier release, which has
+    // no claims for the devices that connected before the first upgraded node joined.
     return second ?? first ?? (claim === undefined ? this.#request(name, order, signal) : explainAbsence(name, claim));
   }
 
@@ -67,6 +67,7 @@ export class CommandSender {
     order: OutgoingCommand,
     signal: AbortSignal | undefined,
   ): Promise<DeviceCommandOutcome | undefined> {
+    // Only the claim of such a device has a `topic`.
     if (claim?.topic === undefined) return undefined;
     const { topic, clientId, via } = claim;
     const route = withoutUndefined({ topic, clientId, via });

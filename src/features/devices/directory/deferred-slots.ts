@@ -12,12 +12,17 @@ export interface DeferredSlotsCallbacks {
   send(name: string): void;
 }
 
+/** Minimum time for which a slot waits. */
 const delayMs = 1000;
 const tickMs = 250;
 /** Slots sent per tick. At this rate each of 1,024 slots is sent within 32 s. */
 const slotsPerTick = 8;
+/** A tick sends no further slot once it has sent this many devices. */
 const namesPerTick = 250;
-/** The slots of all ticks of one round are sent at its start, so that they share writes to peers and disk syncs. */
+/**
+ * A round combines several ticks. All their slots are sent at its start, so that they share network writes and disk
+ * syncs.
+ */
 const roundMs = 1000;
 
 /**
@@ -42,6 +47,7 @@ export class DeferredSlots {
   add(slot: number, name: string): void {
     if (this.#slots.get(slot)?.names.add(name) !== undefined) return;
     this.#slots.set(slot, { since: this.#clock.now(), names: new Set([name]) });
+    // `atGrid` fires at the next multiple of the interval, so that timers coincide.
     this.#cancel ??= atGrid(this.#clock, tickMs, this.#tick);
   }
 

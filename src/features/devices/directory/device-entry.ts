@@ -82,6 +82,8 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
     parent: parent === '' ? undefined : parent,
     labels: changeFields(present?.labels, change.labels),
     settings: changeFields(present?.settings, change.settings),
+    // A secret can have notes, such as data of a rotation, stored next to it. They are removed when that secret
+    // changes.
     secrets: changeFields(secrets, withRemovedNotes(secrets, change.secrets)),
     disabled: (change.disabled ?? present?.disabled) === true ? true : undefined,
   });

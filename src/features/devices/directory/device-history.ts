@@ -44,12 +44,15 @@ export async function readHistory(
   const fromMs = toTime('from', from ?? toMs - 3_600_000, nowMs);
   if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
   const everyMs = every === undefined ? undefined : toDurationMs('every', every);
+  // A device behind an edge, a remote node or cluster, has the edge's prefix in its id here. Its reports have that
+  // prefix at the start of their topic instead.
   const prefix = edge === undefined ? '' : (sources.prefixOf(edge) ?? '');
   const device = nameToRef(name);
   const topic = prefix + reportTopic({ ...device, id: device.id.slice(prefix.length) });
   const read = await chooseReader(sources, options, device.product, topic);
   const periods = new Map<number, Period>();
   for await (const { timeMs, properties } of read(device, { fromMs, toMs })) {
+    // Without `every`, each report gets a key of its own.
     const key = everyMs === undefined ? periods.size : timeMs - (timeMs % everyMs);
     const period = periods.get(key) ?? { timeMs: everyMs === undefined ? timeMs : key, values: new PeriodValues() };
     if (periods.set(key, period).size > pointsMax) {
@@ -100,7 +103,10 @@ async function chooseReader(
   };
 }
 
-/** Returns the time before which a stream may be missing reports: the millisecond after its oldest record. */
+/**
+ * Returns the time before which a stream may be missing reports: the millisecond after its oldest record, or `Infinity`
+ * if it is empty.
+ */
 async function findUncoveredUntilMs(streams: Streams, name: string): Promise<number> {
   const stream = await streams.open(name);
   for await (const { timeMs } of stream.read({ from: { time: 0 }, untilNow: true })) return timeMs + 1;
@@ -135,6 +141,7 @@ function readStream(streams: Streams, name: string, topics: string): ReadDeviceH
       if (timeMs >= fromMs && timeMs < toMs && typeof properties === 'object') {
         yield {
           timeMs,
+          // Omit the values whose quality is bad or stale.
           properties: goodValues(hasFields(properties) ? properties : {}, readField(event.value, 'quality')),
         };
       }

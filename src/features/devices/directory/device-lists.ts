@@ -72,6 +72,7 @@ export async function listDevices(sources: ListSources, given: ScopedQuery): Pro
   checkFilter(given, 'state', 'search', 'limit', 'after');
   const { limit = 100, after: first = '', ...query } = toSentFilter(given);
   checkInteger('limit', limit, 1, 1000);
+  // Read one device more than the limit, to learn whether there is a next page.
   const found: DeviceInfo[] = [];
   for (let after: string | undefined = first; after !== undefined && found.length <= limit;) {
     const page: SortedPage<DeviceInfo> = await readPage(sources, { query, after, limit: limit + 1 - found.length });

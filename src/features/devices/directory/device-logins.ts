@@ -27,7 +27,7 @@ export interface LoginApplicant {
   readonly verify?: (secrets: Readonly<Record<string, string>>) => boolean;
   /** Name of the only secret that `verify` reads. */
   readonly secretName?: string;
-  /** Called if `verify` has accepted a secret. */
+  /** Called if `verify` has accepted a secret. The `Proof` says which one, and since when it is valid. */
   readonly onProof?: (proof: Proof) => void;
 }
 
@@ -82,11 +82,13 @@ export class DeviceLogins {
     const { record, isPartial } = await this.#owners.call(name, 'get', {});
     if (record.entry !== undefined) {
       const entry = applicant.verify === undefined ? record.entry : this.#open(name, record.entry);
-      // Always refuse here. This differs from an unreachable record, which a product may choose to accept.
+      // Always refuse here, even if the product accepts devices whose record is unreachable.
       if (entry === undefined) return ['unavailable', 'this node cannot decrypt its secrets'];
       const found = this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
+      // Only a `Proof` has `sinceMs`.
       return found !== undefined && 'sinceMs' in found ? this.#accept(name, applicant, found) : found;
     }
+    // The owner has started without its earlier records, so the missing entry proves nothing.
     if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
     const parent = mayRegister ? this.#findRegistrar(applicant) : undefined;
     if (parent !== undefined) {
@@ -114,7 +116,8 @@ export class DeviceLogins {
   async #accept(device: string, { onProof }: LoginApplicant, proof: Proof): Promise<Refusal | undefined> {
     const refusal = proof.use && (await this.#use(device, proof.use));
     if (refusal !== undefined) return ['bad-credentials', refusal];
-    // Track the overlap here too, because this node may have started after the rotation.
+    // The overlap is the time in which an old secret stays valid after a rotation. Track its end here too, because this
+    // node may have started after the rotation.
     if (proof.overlap !== undefined) this.overlaps.add({ device, ...proof.overlap });
     onProof?.(proof);
     return undefined;
@@ -124,7 +127,8 @@ export class DeviceLogins {
     try {
       return (await this.#owners.call(device, 'secret', change)).refusal;
     } catch (error) {
-      // An owner of an earlier release never issues secrets, and a later owner will see that the device was online.
+      // An owner of an earlier release cannot mark the secret. That is harmless: it never issues secrets itself, and a
+      // later owner sees from the record that the device has been online.
       if (readField(error, 'code') === 'incompatible') return undefined;
       throw error;
     }

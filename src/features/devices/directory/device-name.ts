@@ -42,8 +42,8 @@ export function toName(given: unknown): string {
 }
 
 /**
- * Maps a device of an edge to its reference at the hub. Edges with different prefixes may use the same ids, so the
- * prefix becomes part of the id.
+ * Maps a device of an edge, a remote node or cluster, to its reference in the central cluster (the hub). Edges with
+ * different prefixes may use the same ids, so the prefix, without its leading slash, becomes part of the id.
  */
 export function toRefAtHub(prefix: string, name: string): DeviceRef {
   const { product, id } = nameToRef(name);
@@ -73,8 +73,9 @@ export function findStateName(event: BusEvent): string | undefined {
 }
 
 /**
- * Returns the device that the captured segments of a topic name. A topic outside a tenant never names one of its
- * devices, or a permission for `/device/**` would reach them.
+ * Returns the name of a device from the `tenant`, `product` and `device` segments that a topic pattern has captured.
+ * Returns `undefined` if a topic outside a tenant would name a device of that tenant, because a permission for
+ * `/device/**` would otherwise reach it.
  */
 export function findCapturedName({
   tenant,

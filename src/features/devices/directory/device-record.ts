@@ -31,6 +31,7 @@ export interface OutgoingCommand {
 /** A command that is queued until its device is online. */
 export interface QueuedCommand extends OutgoingCommand {
   readonly id: string;
+  /** When the command was queued. */
   readonly keptMs: number;
   readonly untilMs: number;
   /** True if an owner has begun to send the command, so that no other owner may. */
@@ -97,14 +98,20 @@ export interface RecordHead {
   readonly changedS: number;
 }
 
+/** The states by their code in the header. */
 const states = [undefined, 'online', 'offline', 'silent', 'unknown'] as const;
 const format = 1;
+/**
+ * The header has the format (1 byte), flags (1 byte: bit 0 `hasKept`, bit 1 `hasEntry`, bits 2 to 4 the state), and
+ * then `holder`, `version`, `revision` and `changedS` with 4 bytes each.
+ */
 const headBytes = 18;
 /**
  * A record up to this size is decoded completely. In a larger one, the inputs and outputs of commands stay encoded as
  * `PackedValue`.
  */
 const wholeBytesMax = 8192;
+/** MessagePack `nil`, the placeholder for a value that stays encoded. */
 const nilBytes = Uint8Array.of(0xc0);
 
 /** Hash that identifies one run of a node, by name and epoch. Never 0. */
@@ -202,6 +209,7 @@ export class DirectoryWire {
   }
 
   #decodeRecord(body: Uint8Array, codec: Codec): DeviceRecord {
+    // The first byte gives the form of the encoding. Values can be cut out only from plain MessagePack (`plainByte`).
     if (body.length <= wholeBytesMax || body[0] !== plainByte) return this.decode(body, codec);
     const packed = new Map<string, PackedValue>();
     const rest = replaceValues(body, (place, bytes) => {
@@ -247,6 +255,7 @@ export class DirectoryWire {
     if (others.some((other) => !sameBytes(this.encode([other.entry]), this.encode([entry])))) dropped?.();
     const joined = all.map(({ record }) => record).reduce((one, other) => this.#join(one, other));
     const { wish, ...rest } = joined;
+    // Desired values are kept only if the device still has an entry.
     return this.writeRecord(name, { ...rest, entry, entryRevision, ...(entry && wish && { wish }) });
   }
 
@@ -286,6 +295,10 @@ function mergeDesiredState(
   return { ...(desired && 1000 * desired.changedMs >= removed && { wish: desired }), ...(sync && { sync }) };
 }
 
+/**
+ * Merges the queued and the finished commands. A success wins over a failure, and a command that one side has begun to
+ * send stays marked, so that it is not sent again.
+ */
 function mergeCommands(one: DeviceRecord, other: DeviceRecord): Pick<DeviceRecord, 'kept' | 'ended'> {
   const ended = new Map(other.ended);
   for (const [id, outcome] of one.ended ?? []) {

@@ -48,8 +48,9 @@ export class DeviceSearch {
    */
   async findProducts(parent: DeviceRef, ids: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const keys = ids.map((id) => childKey(refToName(parent), id));
-    // Prefer other products to the parent's: earlier releases left records under the parent's product, which was only a
-    // guess.
+    // Hits are sorted so that the best one comes last and wins. A device with an entry (`isEntered`) is best. Next,
+    // prefer other products to the parent's, because earlier releases guessed the parent's product for a child and left
+    // such records.
     const rank = ({ name, isEntered }: IndexHit): number =>
       2 * Number(isEntered) + Number(nameToRef(name).product !== parent.product);
     const hits = await this.#find(keys, () => this.#queryNodes(keys));
@@ -92,6 +93,7 @@ export class DeviceSearch {
 
   async #queryNodes(keys: readonly string[]): Promise<SearchResult> {
     const { holders, slots } = this.#deps;
+    // `asked` has one pending response for each node.
     const { asked, hasOldNodes } = holders.search(keys);
     const responses = (await Promise.allSettled(asked)).flatMap((result) => {
       if (result.status === 'rejected') reportRetry(this.#context, result.reason);
@@ -102,6 +104,7 @@ export class DeviceSearch {
     return { hits: responses.flatMap((response) => response.hits), isFinal };
   }
 
+  /** Repeats the query until it has covered all slots, or has found a device with an entry for each key. */
   async #find(keys: readonly string[], query: () => Promise<SearchResult>): Promise<readonly IndexHit[]> {
     for (let round = 1; ; round += 1) {
       const { hits, isFinal } = await query();

@@ -1,8 +1,10 @@
 /**
  * Handles a second client that sends messages for a device, such as a script that reports for a device that is also
- * connected itself. The node with the device's connection holds it, and gets its commands. The second client is a
- * visitor: its messages count as the device's, but it must not take that connection's place. The `claim` in the
- * device's record names the node that holds it.
+ * connected itself.
+ *
+ * The node with the device's connection is its _holder_, and gets its commands. The `claim` in the device's record
+ * names that node. The second client is a _visitor_: its messages count as the device's, but it must not replace that
+ * connection.
  */
 import { after } from '../../../base/clock.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
@@ -20,12 +22,13 @@ export interface Visit {
   readonly name: string;
   readonly clientId: string;
   /**
-   * Whether the visitor has a lasting connection. If not, commands follow the latest message, unless the device also
-   * has a connection.
+   * Whether the visitor has a lasting connection. A visitor without one, as with HTTP, takes the device over from
+   * another such client, but not from a client with a connection.
    */
   readonly hasConnection: boolean;
   /** False for a subscription, which does not count as activity of the device. */
   readonly isMessage: boolean;
+  /** Set if the message is a reply to a command, which the holder must get. */
   readonly reply?: PortReply | undefined;
 }
 
@@ -86,7 +89,8 @@ export class DeviceVisits {
   receive({ name, clientId, hasConnection, isMessage, reply }: Visit): boolean {
     const held = this.#held.find(name);
     if (held?.isConnected !== true || held.edge !== undefined) return false;
-    // Give the device up if the same client has reconnected, or if a connectionless device has a new address.
+    // Give the device up if the same client has reconnected, or if a connectionless device, which is one with
+    // `onlineForMs`, has a new address.
     if (hasConnection ? held.port.clientId === clientId : held.port.onlineForMs !== undefined) return false;
     if (isMessage) this.#held.onMessage(held);
     if (reply !== undefined) held.port.answer?.(reply);
@@ -130,6 +134,8 @@ export class DeviceVisits {
     const { self, members } = this.#context;
     const { claim } = (await this.#owners.call(name, 'get', {})).record;
     if (claim?.session === undefined) return 'nowhere';
+    // Only another node that is still in the same run (`epoch`) can hold the device. `isOld` marks a node of an earlier
+    // release, which cannot be queried.
     return claim.node !== self.name && claim.isOld !== true && members.get(claim.node) === claim.epoch ? claim : 'here';
   }
 

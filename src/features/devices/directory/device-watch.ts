@@ -163,6 +163,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
         after,
         digest: known,
       });
+      // The slot is unchanged.
       if (page.states === undefined) return;
       digest ??= page.digest;
       await this.#context.throttle.awaitTurn(page.states.length / 8);
@@ -170,10 +171,12 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
         const watched = this.#slots.get(slot)?.get(event.device);
         if (this.#isMistaken(event, watched)) continue;
         found.add(event.device);
+        // Do not overwrite an event that has arrived during this comparison, unless the owner's state is newer.
         if (watched === undefined || watched.arrival <= arrivalsAtStart || event.version > watched.event.version) {
           this.#set(slot, event);
         }
       }
+      // Only a full page can have a successor.
       after = page.states[statesPerPage - 1]?.device;
     }
     if (this.#settle(slot, found, arrivalsAtStart) && digest !== undefined) this.#digests.set(slot, digest);
@@ -198,12 +201,15 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
   #settleMissing(slot: number, watched: Watched): boolean {
     const { clock, members } = this.#context;
     const { epoch, ...event } = watched.event;
+    // Without the `epoch` of a node, the device was not connected. Stop tracking it once its record would have been
+    // deleted for age. The version is a time in microseconds.
     if (epoch === undefined) {
       if (event.version / 1e6 < clock.wallMs() / 1000 - forgetS) this.#slots.get(slot)?.delete(event.device);
       return true;
     }
     const isLive = members.get(event.node ?? '') === epoch;
     watched.missingAt ??= clock.now();
+    // Wait only briefly if the device's node is gone, because that node cannot rewrite the record.
     if (clock.now() < watched.missingAt + (isLive ? repairMs : 400)) {
       this.compareSoon();
       return false;

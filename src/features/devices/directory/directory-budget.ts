@@ -12,9 +12,9 @@ export const devicesPerTurn = 32;
 export const bytesPerDevice = 2000;
 
 /**
- * Creates the directory's CPU budget, in units of the work on one typical device. The budget grows when other work
- * makes turns long. With a fixed count the directory would fall behind the logins and reports that depend on it, until
- * its calls time out.
+ * Creates the directory's CPU budget, in units of the work on one typical device. The budget per turn grows when other
+ * work makes the turns long, by `costPerMs` up to `costMax`. With a fixed budget the directory would fall behind the
+ * logins and reports that depend on it, until its calls time out.
  */
 export function createDirectoryBudget(clock: Clock): TurnBudget {
   const background = { pauseMs: 0.25, costPerMs: 4, costMax: 8 * devicesPerTurn };

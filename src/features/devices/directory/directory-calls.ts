@@ -19,8 +19,8 @@ export interface DirectoryUpdate {
   readonly claim: Claim | undefined;
   readonly activity: Activity | undefined;
   /**
-   * Identifies which device of this name the values belong to, as a time in microseconds like versions. A later removal
-   * invalidates them. Set only in updates that a backup or a data directory stores.
+   * A time at which the device of these values existed, in microseconds. If the device was removed later, the values
+   * are invalid, even if its name is reused. Set only in updates that a backup or a data directory stores.
    */
   readonly since?: number | undefined;
   /** When a node saved the values in its data directory. */
@@ -37,9 +37,10 @@ export interface Eviction {
   readonly version: number;
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
   /**
-   * If set, nothing is evicted. The session `stays` still holds the device, but the stored values are from a connection
-   * with the higher number `version`, so its new values would wrongly count as older. The holder then raises its
-   * connection number. `session` is -1, so that an earlier release only learns the version.
+   * If set, this message is only a notice, and evicts nothing. The value is the session that keeps the device. The
+   * stored values are from a connection with the higher number `version`, so the new values of that session would
+   * wrongly count as older, and the holder must raise its connection number. The field `session` is then -1, so that an
+   * earlier release ends no session and only learns the version.
    */
   readonly stays?: number;
 }
@@ -52,9 +53,10 @@ export interface SlotCursor {
 /** The calls to the owner of a device or of a slot, each as a pair of request and response type. */
 export interface OwnerCalls {
   /**
-   * Reads a record. It includes only the outcome of the command `outcomeOf`, unless it has nothing but outcomes. Nodes
-   * of earlier releases send no input, and get all outcomes. `isPartial` means that the owner started without the
-   * slot's earlier records, so an empty record proves nothing.
+   * Reads a record. Of the stored command outcomes it includes only that of the command `outcomeOf`, unless the record
+   * is otherwise empty. Nodes of earlier releases send no input, and get all outcomes. `withWanted` adds the desired
+   * state. `isPartial` means that the owner started without the slot's earlier records, so an empty record proves
+   * nothing.
    */
   readonly get: [
     { readonly outcomeOf?: string; readonly withWanted?: true } | undefined,
@@ -73,7 +75,9 @@ export interface OwnerCalls {
    * stays unchanged.
    */
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
+  /** Changes one secret, such as for a rotation or provisioning. */
   readonly secret: [SecretChange, { readonly refusal?: string }];
+  /** A dry run of `put`. */
   readonly tryPut: [DeviceEntry, DevicePutTrial];
   readonly remove: [undefined, boolean];
   /** Reports that the device has declared itself offline, at a node that does not hold it. */

@@ -27,10 +27,11 @@ export interface DirectoryContext {
   readonly notes: HistoryNotes;
   /** Lets a firmware rollout delay the writes of desired values to a device. */
   readonly hold: Pick<MessageHold, 'isUpdating'>;
+  /** The keys that encrypt stored secrets. */
   readonly dataKeys: DataKeys;
   /** Called when this node has stored or read an unencrypted secret. */
   readonly onPlainSecret: () => void;
-  /** This node. Its epoch can change. */
+  /** This node. Its epoch, a number that identifies one run of a node, can change. */
   readonly self: NodeId;
   /** The epoch of each member, by name. */
   readonly members: ReadonlyMap<string, number>;

@@ -34,8 +34,8 @@ export interface OwnerDeps {
   readonly usage: Usage;
   readonly slots: number;
   /**
-   * Makes the placement of records strict. Otherwise a merge after a partition would drop one of two changes of an
-   * entry, and both sides would send a queued command.
+   * Makes the placement of records strict, so that a slot never has two owners. Otherwise a merge after a partition
+   * would drop one of two changes of an entry, and both sides would send a queued command.
    */
   readonly isStrict: boolean;
 }
@@ -85,7 +85,12 @@ export class DirectoryOwner implements Owners {
   readonly #refusals: RecentRefusals;
   /** One key that maps to each slot, used to address the slot's owner. */
   readonly #slotKeys = new Map<number, string>();
+  /** Whether the node of a claim is still a member, and has not restarted, which would change its epoch. */
   readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
+  /**
+   * One handler for each call. `keep` queues a command, `tell` applies the updates of a holder, and `want` changes
+   * desired values.
+   */
   readonly #handlers: Handlers = {
     get: async ({ key, slot }, request) => ({
       ...(request?.withWanted === true && {
@@ -128,6 +133,7 @@ export class DirectoryOwner implements Owners {
       handle: (call) => this.#handle(call),
       merge: (name, sides, dropped) => wire.merge(name, sides, dropped),
       loaded: (slot) => {
+        // `join` may load slots before it returns, when the fields used below do not exist yet.
         if (!isJoined) return;
         this.#records.names.forget(slot);
         this.index.onLoaded(slot);
@@ -175,8 +181,8 @@ export class DirectoryOwner implements Owners {
     const { placement, wire } = this.#deps;
     const key = typeof target === 'string' ? target : (this.#slotKeys.get(target) ?? '');
     const body = wire.encode([kind, input]);
-    // Charge for this turn, which has parsed, validated and encoded the command. This node may be the record's owner
-    // too.
+    // Charge the CPU budget for parsing, validating and encoding the command, which this turn of the event loop has
+    // just done. That matters because this node may also be the record's owner, and continue in the same turn.
     if (kind === 'keep') this.#context.throttle.spend((4 * body.length) / bytesPerDevice);
     // Every call is idempotent, so placement may repeat it.
     return wire.decode(await placement.call({ role: roleName, key, body, repeat: true }));
@@ -211,8 +217,8 @@ export class DirectoryOwner implements Owners {
   }
 
   /**
-   * Reads the desired state. A version is stored before anyone sees it, so that it can never be reused for other
-   * values.
+   * Reads the desired state. `wanted` is `null` if the device has none, and missing if this node cannot tell yet. A new
+   * version is stored before it is returned, so that it can never be reused for other values.
    */
   async #readDesiredState(name: string): Promise<Pick<OwnerCalls['get'][1], 'wanted'>> {
     const records = this.#records;
@@ -222,17 +228,21 @@ export class DirectoryOwner implements Owners {
     const before = records.read(name);
     const { wanted = null, isStored } = reviewer.describe(name, before);
     if (isStored) return { wanted };
+    // The write passes the record through the reviewer, which updates its sync state.
     await records.write([{ name, before, after: before }]);
     return { wanted: reviewer.describe(name, records.read(name)).wanted ?? null };
   }
 
   async #put(name: string, { entry: given, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
+    // The secrets of a tenant arrive under marked names, which hide them from nodes without tenant support.
     const change = unmarkChange(given);
     const before = this.#records.read(name);
     if (bySelf && before.entry !== undefined) return 'unchanged';
     const { present, entry, isAboutSecrets } = this.#applyChange(name, before.entry, change);
     if (entry === present) return 'unchanged';
     const weigh = (one: DeviceRecord['entry']): number => weighEntry(one, this.#deps.wire);
+    // Throws if memory is short. `asked` marks a change that a caller has requested, unlike values that are already
+    // `acknowledged`.
     throwRefusal(this.#records.findRefusal(name, 'asked', () => weigh(entry) - weigh(present)));
     const stored = isAboutSecrets ? this.#secrets.seal(name, entry) : entry;
     await this.#records.write([{ name, before, after: { ...before, entry: stored } }]);
@@ -347,6 +357,10 @@ export class DirectoryOwner implements Owners {
     return origin !== 'present';
   }
 
+  /**
+   * Returns the record with the claim applied if that wins, and adds the losing session to `evictions`. `isOld` marks a
+   * claim for a node of an earlier release.
+   */
   #claim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {
     const { session } = claim;
     const present = record.claim;
@@ -363,8 +377,8 @@ export class DirectoryOwner implements Owners {
   }
 
   /**
-   * Revokes the logins of a device, then evicts it. The eviction comes last, because it would otherwise publish the
-   * device's will.
+   * Revokes the logins of a device, then evicts it. The order matters: a connection that is closed while its login is
+   * still valid would publish the device's MQTT will.
    */
   async #revoke(name: string, before: DeviceRecord, reason: 'kicked' | 'removed'): Promise<void> {
     if (!isEmpty(before)) await this.#deps.holders.revoke(name, reason === 'removed' ? 'was removed' : 'is disabled');

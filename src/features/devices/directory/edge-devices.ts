@@ -39,8 +39,7 @@ const retryMs = 5000;
  * this node as if it were connected here, with its commands forwarded to the edge. The edge's reports become latest
  * values.
  *
- * In the methods, `own` is a device's name at the edge, and `name` its name at the hub, which includes the edge's
- * prefix.
+ * A device has two names: its name at the edge, and its `name` at the hub, which includes the edge's prefix.
  */
 export class EdgeDevices {
   readonly #context: DirectoryContext;
@@ -74,6 +73,7 @@ export class EdgeDevices {
   async take(item: unknown): Promise<ValuesRequest | undefined> {
     await this.#context.throttle.awaitTurn(1);
     const own = findName(readField(item, 'device'));
+    // An item without a `device` field has latest values.
     if (own === undefined) {
       this.#takeValues(item);
       return undefined;
@@ -166,6 +166,7 @@ export class EdgeDevices {
     }
   }
 
+  /** Records that a device is no longer online, unless it is now connected in another way. */
   #release(name: string, state: 'offline' | 'silent' | 'unknown', reason: string | undefined): void {
     const edge = this.#edge.name;
     this.#set(name, undefined);
@@ -178,6 +179,7 @@ export class EdgeDevices {
   #attach(name: string, own: string, via: string | undefined): void {
     const { name: edge, prefix, mayCommand } = this.#edge;
     if (this.#held.find(name)?.edge !== edge) {
+      // End any session that the device has at this node through another connection. `Infinity` matches every session.
       this.#held.evict({ name, session: Infinity, version: 0, reason: 'moved' });
     }
     const port: DevicePort = {
@@ -207,6 +209,7 @@ export class EdgeDevices {
 
   #onReport(event: BusEvent): void {
     const properties = readField(event.value, 'properties');
+    // The last name in the header is the edge through which the event has entered this cluster.
     if (event.headers[viaHeader]?.split(' ').at(-1) !== this.#edge.name || typeof properties !== 'object') return;
     // The device need not be known yet, because its first report arrives before its state.
     const own = findCapturedName(event.captures);
@@ -216,7 +219,8 @@ export class EdgeDevices {
     if (good === undefined) return this.#held.reportDrop(name, 'a report with quality is too large for latest values');
     const isPartial = readField(event.value, 'partial') === true;
     const nowMs = this.#context.clock.wallMs();
-    // An edge of an earlier release does not say whether the timestamp is the device's own.
+    // Index 3 of the order is the device's own timestamp. An edge of an earlier release sends no order, so it is
+    // unknown whether the report's timestamp is the device's own.
     const ownMs = event.headers[orderHeader] === undefined ? undefined : findOrder(event, nowMs)?.[3];
     const order = this.#held.nextOrder(this.#held.find(name), ownMs);
     this.#held.outbox.addReport(name, { properties: good, timeMs: Math.min(ownMs ?? nowMs, nowMs), isPartial, order });

@@ -85,4 +85,5 @@ export class EndedLogins {
 const devicesMax = 100_000;
 const periodMs = 500;
 const tryMs = 60_000;
+/** Allowance for the difference between the clocks of two nodes. */
 const clockErrorMs = 60_000;

@@ -87,6 +87,7 @@ export class GatewayHost {
         id: 'device commands',
         // Each gateway limits its own commands.
         concurrencyMax: 65_536,
+        // Tells the bus whether this node has the device of a command topic.
         [hasTopic]: (topic: string) => this.#findCommanded(topic) !== undefined,
       };
       this.#subscriptions = [
@@ -142,7 +143,7 @@ export class GatewayHost {
     return this.#logins.decide({ device, verify, ...more });
   }
 
-  /** Rotated secrets whose connections at this node must be closed when their overlap ends. */
+  /** Timers that close this node's connections with a rotated secret, when that old secret expires. */
   get overlaps(): DeviceLogins['overlaps'] {
     return this.#logins.overlaps;
   }
@@ -250,6 +251,7 @@ export class GatewayHost {
     }
   }
 
+  /** Delivers a command to a device that this node holds. If the device has no connection, a relay is tried. */
   #run({ name, port, isConnected }: HeldDevice, command: PortCommand): Promise<unknown> {
     const { topic, clientId, via } = port;
     const route = isConnected || topic === undefined ? undefined : { topic, clientId, via: via && refToName(via) };
@@ -275,6 +277,7 @@ export class GatewayHost {
   /** Returns the device of a command topic, if it is connected directly to this node. */
   #findCommanded(topic: string): HeldDevice | undefined {
     const segments = topicToSegments(topic);
+    // The topic of a tenant begins with two more segments, `$tenant` and its name.
     const tenant = segments[0] === 'device' ? undefined : segments.splice(0, 2)[1];
     const [, product = '', device = ''] = segments;
     const name = findCapturedName({ tenant, product, device });
@@ -293,6 +296,7 @@ export class GatewayHost {
     const { value: input, headers, source: node } = event;
     const wait = headers['wait'] === 'sent' ? 'sent' : 'replied';
     const given = { name, input, by: headers[userHeader], node };
+    // With `notedHeader`, the sender records the command in the history itself.
     const note = notedHeader in headers ? undefined : beginNote(this.#context, held.name, given);
     const running = this.#run(held, { name, input, wait, cancel });
     if (note !== undefined) {
@@ -310,6 +314,7 @@ export class GatewayHost {
     if (name === undefined) return;
     const version = readField(value, 'version');
     const session = readField(value, 'session') ?? version;
+    // Make this node's next versions higher than the one that it has just seen.
     if (typeof version === 'number') this.held.versions.see(version);
     this.held.onOnlineAt(source, name, typeof session === 'number' ? session : undefined);
   }

@@ -24,7 +24,10 @@ export interface HeldDevice {
   readonly ref: DeviceRef;
   /** The gateway's interface to the device, through which commands are sent. */
   readonly port: DevicePort;
-  /** The edge behind which the device is, if any. The edge publishes its events and responds on its command topics. */
+  /**
+   * The edge (a remote node or cluster) through which the device is connected, if any. The edge then publishes the
+   * device's events and responds on its command topics.
+   */
   readonly edge: string | undefined;
   /**
    * How long the device stays online after each message, even without a connection. If undefined, it is online while it
@@ -39,8 +42,8 @@ export interface HeldDevice {
   /** True if the device was taken over from a lost node, and no client has attached it here. */
   readonly isAdopted?: true;
   /**
-   * Identifies this session, and decides conflicts between nodes. Normally the version of its first claim. While it is
-   * 0, the next claim assigns it.
+   * Identifies this session, and decides conflicts between nodes. It is normally the version of the session's first
+   * claim, the update that tells the directory where the device is. While it is 0, the next claim assigns it.
    */
   session: number;
   /**
@@ -185,8 +188,8 @@ export class HeldDevices {
     if (held === undefined || held.session !== stays || held.connection >= version) return;
     const { connection } = held;
     held.connection = this.versions.next(clock.wallMs());
-    // Renumber pending values only if a wrong clock has made them look old. Otherwise they really are old, as after a
-    // pause of this node.
+    // Renumber the pending values only if they merely look old, because the stored number comes from a clock that was
+    // ahead. Otherwise they really are old, as after a pause of this node.
     const isNew = clock.now() < after(held.openedAt, firstResponseMs);
     if (isNew && version > 1000 * clock.wallMs()) this.outbox.renumber(name, connection, held.connection);
   }
@@ -199,6 +202,7 @@ export class HeldDevices {
     if (this.#isStopped || this.find(name) !== undefined) return;
     const { clock } = this.#context;
     const { session = 0, version, untilMs = 0, sinceMs, clientId = '', via, topic } = claim;
+    // `heardMs` is the time of the device's last message, and `untilMs` the time until which it counts as online.
     const lastSeenMs = Math.min(claim.heardMs ?? version / 1000, untilMs, clock.wallMs());
     const onlineForMs = untilMs - lastSeenMs;
     const port: DevicePort = {
@@ -294,6 +298,7 @@ export class HeldDevices {
         ? clock.now() >= after(held.openedAt, concurrentMs) || node > self.name
         : isNewerSession({ node, session }, { node: self.name, session: held.session });
     if (hasMoved) return this.#drop(held, 'moved');
+    // This node keeps the device. An earlier release compares no sessions, so start a new one.
     if (session === undefined) held.session = 0;
     // Start a new connection number, because the other node may have received reports in the meantime.
     held.connection = 0;
@@ -395,6 +400,7 @@ export class HeldDevices {
     this.#change(held, 'online');
   }
 
+  /** Sets the timer that marks a device as silent. Time in which the cluster was not listening extends the timeout. */
   #watchSilence(held: HeldDevice, delayMs = 0): void {
     const { clock, throttle, uptime } = this.#context;
     const { quietMs, heardAt } = held;
@@ -515,6 +521,7 @@ export class HeldDevices {
       if (localHashes.get(name) === stored.get(name) || unsent.has(name)) continue;
       await throttle.awaitTurn(1);
       const held = devices.get(name);
+      // Skip a device that has changed during the comparison.
       if (this.outbox.hasClaim(name) || localHashes.get(name) !== (held && hashVersion(name, held.version))) continue;
       count('repaired');
       if (held === undefined) this.release(name, { state: 'offline', reason: 'lost' });

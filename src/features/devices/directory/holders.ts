@@ -53,15 +53,19 @@ export const holderContract = defineService('scalebus.device-holder', {
       DeviceCommandOutcome | undefined
     >(),
     evict: call<Eviction, boolean>(),
-    /** Revokes the logins of a device. Earlier builds send no `atMs`. */
+    /** Revokes the logins of a device. Earlier releases send no `atMs`. */
     revoke: call<Omit<EndedLogin, 'atMs'> & { readonly atMs?: number }>({ idempotent: true }),
+    // Returns the login revocations since a wall time.
     endedSince: call<number, readonly EndedLogin[]>({ idempotent: true }),
     removals: call<readonly string[], readonly Removal[]>({ idempotent: true }),
     activity: call<string, Activity>(),
+    // Whether the node holds this device.
     has: call<string, boolean>(),
     lastVersion: call<undefined, number>({ idempotent: true }),
     search: call<readonly string[], IndexResult>(),
+    // Passes on a message that a second client has sent for a device that this node holds.
     visit: call<Visit, boolean>(),
+    // Makes the node reload the desired values of products and labels.
     refreshWishes: call<undefined>({ idempotent: true }),
     list: call<NodeCalls['list'][0], NodeCalls['list'][1]>(),
     count: call<NodeCalls['count'][0], NodeCalls['count'][1]>(),
@@ -165,7 +169,8 @@ export class Holders {
   visit(node: string, visit: Visit): Promise<boolean> {
     const options = { node, timeoutMs: responseTimeoutMs };
     if (this.#nodesWith('visit').includes(node)) return this.#client.visit(visit, options);
-    // Fallback for an older node, which could not accept the visit's reply.
+    // Fallback for a node of an earlier release, which can only say whether it has the device. It cannot take a reply,
+    // so in that case the visitor gets the device.
     return visit.hasConnection && !visit.reply ? this.#client.has(visit.name, options) : Promise.resolve(false);
   }
 

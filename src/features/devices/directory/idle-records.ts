@@ -31,6 +31,7 @@ export function serveIsolatedRecords(host: FeatureHost, start: () => Promise<unk
 export function convertIdleRecords(host: FeatureHost, devices: Pick<Devices, 'count'>): void {
   const keys = dataKeysOf(host);
   if (!keys.isNew || host.storage === undefined || !hasStoredRole(host.storage.state, roleName)) return;
+  // A placeholder that reports unconverted secrets until the directory has started and taken over that role.
   const holder: SecretHolder = {
     isConverted: async () => false,
     convert: async () => {

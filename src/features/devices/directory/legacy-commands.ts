@@ -24,6 +24,7 @@ export async function requestOnBus(
   try {
     const topic = commandTopic(nameToRef(name), order.name);
     if (!holders.hasOldResponder(topic)) return failure('offline', `no node has device ${name}`);
+    // If the history is on, the caller records the command. The header tells the receiver not to record it again.
     const headers = context.notes.isOn ? { wait, [notedHeader]: '' } : { wait };
     const { value } = await context.bus.request(topic, input, { timeoutMs, cancel, headers });
     return wait === 'sent' ? { status: 'sent' } : { status: 'replied', output: value };

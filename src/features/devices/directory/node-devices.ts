@@ -274,6 +274,7 @@ export class NodeDevices implements Devices {
     }
     return this.#deps.holders.evict(claim.node, {
       name,
+      // Evict whatever session the device has.
       session: Number.MAX_SAFE_INTEGER,
       version: 0,
       reason: 'kicked',
@@ -380,6 +381,7 @@ export class NodeDevices implements Devices {
       this.get(device),
       this.read(device),
     ]);
+    // A parent gets no data about a registered device whose entry does not name it.
     return via !== undefined && registered && parent !== refToName(via) ? {} : { settings, properties };
   }
 
@@ -445,7 +447,8 @@ export class NodeDevices implements Devices {
     const { verdict, proof } = await this.#prove(device, tokenSecret, token);
     if (verdict !== 'admitted') return { kind: 'refused', reason: verdict };
     const user = refToName(device);
-    // Require a proof, because an open product would also admit a device whose secrets have just been removed.
+    // Require a proof that the token has matched, because a product that accepts unknown devices would also admit a
+    // device whose secrets have just been removed.
     return proof === undefined
       ? { kind: 'refused', reason: 'bad-credentials' }
       : { ...toAdmission(user, proof, token), user };
@@ -504,6 +507,7 @@ export class NodeDevices implements Devices {
     const ofBackups = this.#isSettled(claim) ? undefined : outbox.backups?.findActivity(name, record);
     const node = claim?.session === undefined ? await holders.find(name) : claim.node;
     let unsent = outbox.activityOf(name);
+    // `isOld` marks a node of an earlier release, which cannot be queried.
     if (node !== undefined && claim?.isOld !== true) {
       const newest = await holders.activity(node, name).catch((error: unknown) => {
         reportRetry(this.#context, error);

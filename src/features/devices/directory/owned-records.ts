@@ -18,7 +18,9 @@ export interface RecordUpdate {
   readonly after: DeviceRecord;
 }
 
-/** Keeps the desired state in the records up to date. */
+/**
+ * Keeps the desired state in the records up to date, that is, how far each device has reached the values set for it.
+ */
 export interface RecordReviewer {
   /** Called for each record that is about to be written. Returns it with its current desired state. */
   revise(name: string, record: DeviceRecord): DeviceRecord;
@@ -101,6 +103,7 @@ export class OwnedRecords {
       records.add(slot, findTenant(name), length);
       return false;
     };
+    // Runs the iterator, which calls `count` for each record and never yields.
     Array.from(this.role.records(slot, count));
   }
 
@@ -170,6 +173,10 @@ export class OwnedRecords {
     for (const { name } of updates) this.#usage.records.add(slot, findTenant(name), sign * this.#sizeOf(name));
   }
 
+  /**
+   * Updates the desired state of a record, and assigns a new revision, in microseconds, if anything but its activity
+   * has changed.
+   */
   #revise(update: RecordUpdate): RecordUpdate {
     const { name, before } = update;
     const after = this.reviewer?.revise(name, update.after) ?? update.after;

@@ -34,9 +34,12 @@ export class OwnedSecrets implements SecretHolder {
   seal(name: string, entry: DeviceEntry): DeviceEntry {
     if (entry.secrets === undefined) return entry;
     const key = this.#keys.choice?.keyToWrite();
+    // The entry is not written with this node's newest key, so its slot will need re-encryption.
     if (key !== this.#keys.ids[0]) this.onLoaded(this.#records.role.slotOf(name));
     if (key !== undefined) return sealEntry(this.#keys, key, name, entry);
     this.#context.onPlainSecret();
+    // Without a key, the secrets stay plain. Those of a tenant are marked, so that a node without tenant support
+    // ignores them.
     return findTenant(name) === undefined ? entry : markEntry(entry, 'entry');
   }
 
@@ -71,12 +74,14 @@ export class OwnedSecrets implements SecretHolder {
         if (!isDone) this.#converted.delete(slot);
       }
       if (isDone) continue;
+      // Notify the converter that there are values left to re-encrypt.
       this.#keys.oldValues.tell();
       return false;
     }
     return this.#listUnconvertedSlots().length === 0;
   }
 
+  /** Re-encrypts the records that need it, and returns whether any was written. */
   async convert(key: string): Promise<boolean> {
     let hasWritten = false;
     // An unreadable record must not prevent the others from being encrypted.

@@ -83,6 +83,7 @@ export class RecordIndex {
   /** Indexes a changed record. Old keys are not removed here, because the write may fail. */
   #onWrite({ name, before, after }: RecordUpdate): void {
     const hasOtherKeys = before.entry !== after.entry || before.claim?.via !== after.claim?.via;
+    // Without any scan, the index has not been built and needs no updates.
     if (this.#walks.size === 0 || !hasOtherKeys) return;
     this.#add(name, after);
     this.#changes += 1;
@@ -115,6 +116,7 @@ export class RecordIndex {
     let visited = 0;
     for (const [name, bytes] of this.#records.role.records(slot)) {
       this.#add(name, this.#records.wire.readRecord(bytes));
+      // Charge the CPU budget for every eighth record, and for each large one.
       const weight = this.#records.weigh(name) + (visited % 8 === 0 ? 2 : 0);
       if (weight > 0) await this.#context.throttle.awaitTurn(weight);
       visited += 1;
@@ -150,4 +152,5 @@ export class RecordIndex {
 
 /** Maximum number of names per key. The oldest is evicted; two are enough to see that a key is not unique. */
 const namesMax = 16;
+/** Minimum number of changes before the index is reset. */
 const changesMin = 10_000;

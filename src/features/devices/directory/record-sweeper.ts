@@ -9,8 +9,8 @@ import { devicesPerTurn, forEachConcurrently } from './directory-budget.js';
 import { Rounds } from './rounds.js';
 
 /**
- * Grace period after a slot is loaded, for claims that were waiting for the new owner. It keeps a device that has
- * reconnected from being reported offline.
+ * Grace period after a slot is loaded, in which its devices are not marked offline. Updates about devices that have
+ * reconnected elsewhere may still be waiting for this node to take the slot over.
  */
 const claimGraceMs = 400;
 /**
@@ -27,8 +27,8 @@ export const forgetS: number = forgetMs / 1000;
 const slotCost = 0.5;
 const forgetCost = 1;
 /**
- * Cost of a lost device, which needs a record write and an event. With a cost of 1 and writes twice as large, detecting
- * a failure and reporting the first devices took about 10 ms.
+ * Cost of marking the device of a dead node offline, which needs a record write and an event. With a lower cost and
+ * larger writes, the first turn after a failure blocks the event loop for about 10 ms.
  */
 const lostDeviceCost = 1.5;
 const lostPerWrite = devicesPerTurn / 4;
@@ -72,10 +72,12 @@ export class RecordSweeper {
   onMembersChanged(): void {
     const { members, clock } = this.#context;
     const live = new Set(Array.from(members, ([node, epoch]) => hashHolder(node, epoch)));
+    // Members that join, with none lost recently, may mean that a partition has healed, so pause the reports.
     if ([...this.#live].some((holder) => !live.has(holder))) this.#lostAt = clock.now();
     else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + mergeGraceMs) {
       this.#pausedUntil = clock.now() + mergeGraceMs;
     }
+    // A member that was lost since the pause began ends the pause.
     if (this.#lostAt >= this.#pausedUntil - mergeGraceMs) this.#pausedUntil = -Infinity;
     this.#live = live;
     this.restart();
@@ -104,6 +106,7 @@ export class RecordSweeper {
     this.#records.recount(slot);
     const lost: string[] = [];
     const old: string[] = [];
+    // `cautiousMs` is the wall time minus the uncertainty of the clock.
     const oldS = cautiousMs(clock) / 1000 - forgetS;
     await this.#records.walk(slot, (name, head) => {
       if (head.hasKept) this.#handlers.onQueuedCommands(name);
@@ -126,6 +129,7 @@ export class RecordSweeper {
     const { wire } = this.#records;
     const before = this.#records.read(name);
     if (before.claim?.session === undefined || members.get(before.claim.node) === before.claim.epoch) return [];
+    // The device stays online without a connection until then, so this node adopts it instead.
     if (before.claim.untilMs !== undefined) {
       this.#handlers.onOrphan(name, before.claim);
       return [];
@@ -133,7 +137,7 @@ export class RecordSweeper {
     const claim = toNodeLostClaim(before.claim, clock.wallMs());
     const { node, clientId, reason, version, sinceMs } = claim;
     count('node-lost');
-    // Before the write: if this node fails too, the event is repeated instead of lost.
+    // Publish before the write, so that the event is repeated instead of lost if this node fails too.
     if (claim.edge === undefined) this.#records.announce(name, 'offline', { node, clientId, reason, version });
     const { values, log } = wire.activityOf(before);
     const line = [Math.max(version, sinceMs * 1000), sinceMs, node, 'disconnected', 'node-lost'] as const;

@@ -52,6 +52,7 @@ export class Registrations {
   async put(name: string, given: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
     const { owners } = this.#sources;
     const tenant = findTenant(name);
+    // The secrets of a tenant travel under marked names, so that a node without tenant support ignores them.
     const input = tenant === undefined ? given : { ...given, entry: markEntry(given.entry, 'change') };
     const max = tenant === undefined ? undefined : this.#findMax(tenant);
     if (tenant === undefined || max === undefined) return owners.call(name, 'put', input);

@@ -11,6 +11,7 @@ export async function findRemovedRecords(owners: Owners, names: readonly string[
   await forEachConcurrently(names, 16, async (name) => {
     const { revision, entry, claim, kept = [], ended = [] } = (await owners.call(name, 'get', {})).record;
     const isEmpty = entry === undefined && claim === undefined && kept.length + ended.length === 0;
+    // The revision of a tombstone is the time of the removal, in microseconds.
     if (isEmpty && revision > 0) removals.push([name, Math.floor(revision / 1000)]);
   });
   return removals;

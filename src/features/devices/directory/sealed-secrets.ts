@@ -18,6 +18,7 @@ const unsealed = 'unsealed:';
 
 /** The names of the secrets of a stored entry. */
 export function secretNamesOf(secrets: Readonly<Record<string, string>>): readonly string[] {
+  // Notes, which are metadata stored next to a secret, are omitted.
   return [...new Set(Object.keys(secrets).flatMap((name) => (isNoteName(name) ? [] : name.replace(sealedMark, ''))))];
 }
 
@@ -54,6 +55,7 @@ export function sealEntry(keys: DataKeys, key: string, device: string, entry: De
 export function markEntry(entry: DeviceEntry, what: 'entry' | 'change'): DeviceEntry {
   if (entry.secrets === undefined) return entry;
   const given = Object.entries(entry.secrets);
+  // An empty string removes a secret.
   const marked = given.map(([name, value]) => [sealedMark + name, value === '' ? '' : unsealed + value]);
   const removed = what === 'change' ? given.map(([name]) => [name, '']) : [];
   return { ...entry, secrets: Object.fromEntries([...marked, ...removed]) };

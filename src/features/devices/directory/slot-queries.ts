@@ -77,6 +77,7 @@ export class SlotQueries {
 
   async count(slot: number, query: CountFilter, sieve?: RecordSieve): Promise<Record<DeviceState, number>> {
     const counts = { online: 0, offline: 0, silent: 0, unknown: 0 };
+    // Counts the devices of a tenant that have an entry. Their state does not matter, so all are counted as `unknown`.
     if (query.registeredOf !== undefined) {
       await this.#scan(slot, (name) => {
         const bytes = findTenant(name) === query.registeredOf ? this.#records.role.read(name) : undefined;
@@ -85,6 +86,7 @@ export class SlotQueries {
       return counts;
     }
     if ((query.scope ?? query.parent ?? query.wanted) !== undefined || Object.keys(query.labels ?? {}).length > 0) {
+      // The callback always returns true, so that all matches are visited.
       await this.#select(slot, sieve ?? new RecordSieve(query), '', ({ state }) => (counts[state] += 1) > 0);
       return counts;
     }
@@ -98,6 +100,7 @@ export class SlotQueries {
   async listOwned({ query, after, limit }: NodeCalls['list'][0]): Promise<NodeCalls['list'][1]> {
     if (this.#desiredGate.isBehind) await this.#awaitDesiredState(query);
     const { role, reviewer } = this.#records;
+    // Without a reviewer, which computes desired state, the cluster has no desired values, so no device matches.
     if (query.wanted !== undefined && reviewer === undefined) return { slots: this.#servedSlots(), items: [] };
     if (query.state === 'refused') {
       const slots = this.#servedSlots();
@@ -194,6 +197,7 @@ export class SlotQueries {
   #findState(query: ScopedQuery, name: string, record: DeviceRecord): StateEvent | undefined {
     const state = toStateEvent(name, record);
     if (query.wanted === undefined) return matches(query, state) ? state : undefined;
+    // Check the other conditions first, because computing the desired state is expensive.
     if (!matches(query, { ...state, wanted: { version: 0, state: query.wanted } })) return undefined;
     return this.#records.reviewer?.describe(name, record).wanted?.state === query.wanted ? state : undefined;
   }
@@ -247,6 +251,7 @@ export class SlotQueries {
     for (const _ of this.#records.role.records(slot, visit)) await this.#throttle.awaitTurn(sieve.takeWork());
     await this.#throttle.awaitTurn(sieve.takeWork() + names.length / namesPerStep);
     for (const [index, name] of names.toSorted().entries()) {
+      // Charge the CPU budget once for every eight records.
       if (index % 8 === 4) await this.#throttle.awaitTurn(4);
       const weight = this.#records.weigh(name);
       // Computing the desired state of the previous device may have used up this turn's budget.

@@ -35,8 +35,8 @@ import type { ValueBackups } from './backups/value-backups.js';
 /** The updates of one device that the owner of its record has not confirmed yet. */
 interface Unsent extends Weighed {
   /**
-   * A time in microseconds that identifies which device of this name the updates belong to. A later removal invalidates
-   * them.
+   * A time in microseconds at which the device of these updates existed. If the device is removed later, the updates
+   * are invalid, even if its name is reused.
    */
   readonly since: number;
   /** The newest session that was claimed, or 0. */
@@ -198,6 +198,7 @@ export class UpdateOutbox {
       if (unsent?.pending?.delete(report) !== true || this.#unsent.get(name) !== unsent) return;
       if (isAccepted) {
         this.addReport(name, report);
+        // If the device's write is deferred, undo the earlier write that `addReport` has just scheduled.
         if (!unsent.hasNewLines && this.#deferred.has(this.#owners.slotOf(name), name)) this.#active.delete(name);
       } else {
         this.#markChanged(name, unsent);
@@ -260,6 +261,8 @@ export class UpdateOutbox {
     if (!isLate || unsent?.values === undefined) return this.forget(name);
     if (unsent.since >= removed) return;
     this.forget(name);
+    // The entry is older than the removal. If it also has a newer session, values of the new device were dropped with
+    // it.
     if (unsent.session < removed) return;
     this.#handlers.reportDrop(name, 'its latest values were mixed with those of a removed device');
   }
@@ -380,12 +383,15 @@ export class UpdateOutbox {
     const { throttle, clock } = this.#context;
     this.#due.set(slot, names);
     while (names.size > 0 && !this.#isStopped) {
+      // Charge the CPU budget for the call, and then for its devices, so that more names can join in between.
       await throttle.awaitTurn(1);
       await throttle.awaitTurn(Math.min(names.size, devicesPerTurn) / 2);
       const updates = this.#take(slot, names);
       try {
+        // `tell` applies the updates on the owner, and returns the sessions that this node must end.
         const evictions = await this.#owners.call(slot, 'tell', updates);
-        // Handle these first: renumbering changes the values, and a confirmation would discard them.
+        // An eviction with `stays` ends nothing, and only makes the device raise its connection number. Handle those
+        // first, because renumbering changes the values, and `#confirm` would discard them.
         for (const one of evictions) if (one.stays !== undefined) this.#handlers.onOvertaken(one);
         for (const sent of updates) this.#confirm(sent);
         for (const one of evictions) if (one.stays === undefined) this.#handlers.evict(one);
@@ -442,6 +448,7 @@ export class UpdateOutbox {
   }
 }
 
+/** The values that can be stored: plain data up to 8 levels deep, within the limits of one device. */
 function valuesOf({ values }: Pick<Unsent, 'values'>): readonly LastValue[] {
   const data: LastValue[] = [];
   if (values !== undefined) for (const one of values.values()) if (isData(one[2], 8)) data.push(one);

@@ -52,6 +52,7 @@ class CborReader {
     const value: unknown = token.value;
     const { type } = token;
     if (type === Type.break) throw new RangeError('an end mark is out of place');
+    // A terminal token is a whole value, such as a number or a string.
     if (type.terminal) return toPlain(value);
     if (depth >= depthMax) throw new RangeError(`it is nested deeper than ${depthMax}`);
     if (type === Type.tag) return this.#readTagged(Number(value), depth + 1);
@@ -63,6 +64,7 @@ class CborReader {
     const items: Item[] = [];
     while (items.length < count) {
       const token = this.next();
+      // A list of indefinite length has the count `Infinity`, and ends with a break token.
       if (token.type === Type.break && count === Infinity) break;
       items.push(read(token));
     }
@@ -78,6 +80,7 @@ class CborReader {
   #readTagged(tag: number, depth: number): unknown {
     const token = this.next();
     const bytes: unknown = token.value;
+    // Tags 2 and 3 are positive and negative bignums, and tag 4 is a decimal fraction, `[exponent, mantissa]`.
     if ((tag === 2 || tag === 3) && isBytes(bytes)) {
       if (bytes.length > 32) throw new RangeError('an integer has more than 32 bytes');
       const whole = bytes.reduce((sum, byte) => sum * 256n + BigInt(byte), 0n);

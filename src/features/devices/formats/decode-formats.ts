@@ -12,6 +12,7 @@ type Decode = (message: TransportMessage) => Decoded;
  */
 export function decodeFormats(decode: Decode, message: TransportMessage, nowMs: number): Decoded {
   const { format, payload } = message;
+  // A string is the error message of the CBOR decoder.
   const read = format === 'senml+json' ? { value: findJsonBody(payload) } : readCbor(payload);
   if (typeof read === 'string' || read.value === undefined) {
     // Some devices send JSON, or an empty payload, regardless of the declared format.
@@ -20,7 +21,8 @@ export function decodeFormats(decode: Decode, message: TransportMessage, nowMs: 
     return isUnread ? { ...plain, why: read } : plain;
   }
   const decodeValue = (value: unknown): Decoded => decode({ ...message, payload: textToBytes(JSON.stringify(value)) });
-  // Only reports have named values. An event gets the SenML pack unchanged.
+  // Only a report is split into named values, and an event gets the SenML pack unchanged. Decoding an empty object
+  // shows which of the two this topic is for.
   if (format === 'cbor' || !Array.isArray(read.value) || !hasReport(decodeValue({}))) return decodeValue(read.value);
   const reports = readSenml(read.value, nowMs);
   return typeof reports === 'string' ? payloadError(reports) : decodeReports(decodeValue, reports);

@@ -69,6 +69,7 @@ function toBase(before: Fields, record: Fields): Fields {
 }
 
 function findRecordError(record: Fields): string | undefined {
+  // A label that ends with `_` is an extension that a reader must not ignore (RFC 8428, section 4.4).
   const needed = Object.keys(record).find((label) => label.endsWith('_'));
   if (needed !== undefined) return `the SenML field ${needed.slice(0, 64)} must be understood, and is not known here`;
   const isWrong = (label: string, type: string): boolean => label in record && typeof record[label] !== type;
@@ -88,6 +89,7 @@ function toValues(record: Fields, { bn = '', bv, bs }: Fields, hasOneBase: boole
   if (values.length > 0 && (name === '' || name.length > nameLengthMax)) {
     return `a record of SenML needs a name of 1 to ${nameLengthMax} characters`;
   }
+  // A record can have both a value and a sum. The sum then gets the suffix `_sum`.
   return values.map((value, index) => [index === 0 ? name : `${name}_sum`, value]);
 }
 

@@ -34,13 +34,16 @@ export class ClientCharges {
     this.#holdings.set(client, holding);
     const devices = sessions.of(client).length;
     holding.add('devices', devices, devices * heapCosts.device);
-    // A connectionless client is not counted: it never disconnects, so it would lock out its successor.
+    // A connectionless client is not counted as a connection. It never disconnects, so it would keep using up the
+    // quota. The same goes for a pooled client, which stands for unrelated devices.
     if (!countsClients || client.isPooled === true || client.onlineForMs !== undefined) return undefined;
     const [product = '', id = ''] = user.split('/');
-    // Allow one extra connection to take over a device, because its old connection may be dead.
+    // If the user's device already has a session, allow one connection beyond the quota, because the old one may be
+    // dead.
     const refusal = holding.findRefusal('connections', sessions.find({ product, id }) === undefined ? 1 : 0);
     if (refusal !== undefined) return refusal;
     holding.add('connections', 1, heapCosts.connection + findTextCost(client.clientId, client.user));
+    // Lets the node close this client when memory is short.
     holding.allowClosing(() => client.close('overloaded'));
     return undefined;
   }

@@ -44,7 +44,10 @@ export class ClientClaims {
     return this.#last?.product;
   }
 
+  /** Returns how strongly a message claims its device. */
   claimOf({ kind, device }: DeviceOrigin & { readonly kind: string }): TakeoverClaim {
+    // `takesOver` marks a transport without subscriptions, where commands go to the client of the latest message.
+    // `hasOtherTopics` marks a connection to another broker, and `onlineForMs` a connectionless client.
     const { takesOver, hasOtherTopics } = this.#client;
     this.#last = device;
     if (this.#watched?.delete(orderKeyOf(device)) === true || kind === 'online') return 'takes';

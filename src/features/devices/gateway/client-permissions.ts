@@ -44,13 +44,16 @@ export class ClientPermissions {
     this.#unlisten?.();
   }
 
+  /** Creates the principal for a login, and listens for its revocations after the count `since`. */
   #follow(name: string, since: number): Principal {
     const client = this.#client;
     // A login through the protocol uses a different secret than the connection.
     const secretSinceMs = name === client.user ? client.pass?.secretSinceMs : undefined;
+    // Only the login of a device, named `product/id`, can be revoked.
     const revoked = name.includes('/') ? this.#revocations.signalOf(name, since, secretSinceMs) : neverRevoked;
     this.#unlisten?.();
     this.#unlisten = this.#hasEnded ? undefined : revoked.listen(() => this.#revoke(name));
+    // `speak` is the permission to send messages for a device.
     const grants = { speak: (device: DeviceRef) => client.allows(device) };
     const { tenant } = client;
     return new Principal({

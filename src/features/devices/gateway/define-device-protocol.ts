@@ -62,6 +62,7 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
       }
       return items;
     },
+    // Matches the default command topic, `{product}/{device}/command/{name}`.
     findCommandTarget: (filter) => findDeviceByName(/^([^/+#]+\/[^/+#]+)\/command\/[^/]+$/.exec(filter)?.[1]),
     grantsFilter: () => filters !== undefined,
     encode: (device, command, client) => {
@@ -137,6 +138,7 @@ function encode<State>(
   const carrier = via ?? device;
   const message = { ...frameToMessage(frame, topic ?? `${carrier.product}/${carrier.id}/command/${name}`), timeoutMs };
   if (reply === false) return { ...message, reply: 'none' };
+  // `next` means that the next reply without an id belongs to this command.
   return id === undefined ? { ...message, reply: 'next' } : { ...message, commandId: String(id) };
 }
 

@@ -139,6 +139,7 @@ export class DeviceCommands {
     this.#remember(pending);
   }
 
+  /** Sends the oldest command whose reply has no id, unless it is already in flight. */
   #sendNext(session: DeviceSession): void {
     const next = this.#find(session, undefined);
     if (next !== undefined && next.sentTo === undefined) void this.#send(next);

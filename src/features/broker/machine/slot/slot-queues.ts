@@ -58,10 +58,12 @@ export function isOtherAccount(left: string | undefined, right: string | undefin
  * also attaches sessions to their connections, and turns their packets into `send` notices.
  *
  * A message is stored once, with a small delivery record for each session that waits for it. The message's record is
- * reference counted, and deleted with its last delivery or hold.
+ * reference counted, and deleted when the last reference is removed.
  *
- * A packet identifier is valid only for the connection that its record names. On load, other deliveries return to the
- * queue, or are dropped if they were already released.
+ * A delivery has a packet identifier while it is in flight, and 0 otherwise. The identifier is valid only for the
+ * connection that its record names (`sentOn`). On load, a delivery that was sent on another connection returns to the
+ * queue. It is dropped if it was _released_, that is, the client has confirmed it at QoS 2 and only PUBREL and PUBCOMP
+ * remain.
  */
 export class SlotQueues implements SessionObserver {
   readonly #journal: SlotJournal;
@@ -77,18 +79,22 @@ export class SlotQueues implements SessionObserver {
     this.#clients = clients;
   }
 
-  /** True with replication, where a slot never has two owners and prefers refusing a message to losing it. */
+  /**
+   * True if the cluster has strict replication: a slot never has two owners, and refuses a message rather than risk
+   * losing it.
+   */
   get isStrict(): boolean {
     return this.#journal.host.isStrict?.() === true;
   }
 
   /**
-   * True if a client's message must not be acknowledged, because this session has no capacity and the publisher's
-   * broker did not learn that in time. An empty `publisher` means that no MQTT client sent the message.
+   * True if the acknowledgement of a published message must be withheld, so that its publisher resends it. That is the
+   * case when the receiving session is out of memory capacity, and the publisher's broker did not learn that in time to
+   * refuse the message itself. An empty `publisher` means that no MQTT client sent the message.
    *
-   * `serial` identifies the command by its source and a growing number. The response may be lost, and a duplicate
-   * command is not applied. The slot therefore stores the last withheld command of each source, and withholds every
-   * duplicate up to it.
+   * `serial` identifies the command by its source and a growing number. If the response is lost, the broker resends the
+   * command, and the slot does not apply that duplicate. The slot therefore stores the last withheld command of each
+   * source, so that it also withholds every duplicate up to that one.
    */
   mustWithhold(clientId: string, { publisher }: Message, { qos }: DeliveryTerms, serial: Serial): boolean {
     if (qos === 0 || publisher === '' || !this.isStrict) return false;
@@ -110,6 +116,7 @@ export class SlotQueues implements SessionObserver {
     for (const [id, bytes] of stored) {
       const message = bytesToMessage(bytes, 0);
       if (message !== undefined) messages.set(id, { message, stored: { id, bytes } });
+      // `isFull` counts the work done, and is true when this time slice is used up.
       if (records.isFull(recordSteps)) yield;
     }
     yield* journal.readInOrder(records, 'delivery', recordLayouts.delivery, (record, key) => {
@@ -158,6 +165,7 @@ export class SlotQueues implements SessionObserver {
   attach({ session, record }: SlotClient): void {
     if (session === undefined || !record.isStored) return;
     const { id: connection, node, receiveMax } = record.connection;
+    // The highest `place` sent so far. The client's node uses it to detect a lost notice.
     let previous = 0;
     const send = (terms: Delivery, dup: boolean, message: Uint8Array | undefined): true => {
       const { place, packetId } = terms;
@@ -169,7 +177,8 @@ export class SlotQueues implements SessionObserver {
     session.attach(
       {
         receiveMax,
-        // Each step through a long queue waits for the followers and the disk, so sending ahead is faster.
+        // Messages beyond `receiveMax` that the client's node may buffer. Each batch from the queue waits for
+        // replication and the disk, so sending ahead drains a long queue faster.
         aheadMax: Math.min(3 * receiveMax, 192),
         isFull: false,
         publish: (delivery, dup) => send(delivery, dup, delivery.stored?.bytes),
@@ -188,6 +197,7 @@ export class SlotQueues implements SessionObserver {
    */
   renew(session: Session): void {
     for (const delivery of session.deliveries()) {
+      // The deliveries in flight come first, so none of the remaining ones has a packet identifier.
       if (delivery.packetId === 0) break;
       this.#write(session, delivery);
     }
@@ -201,6 +211,7 @@ export class SlotQueues implements SessionObserver {
     const oldest = (now - host.limits.queueAgeMaxMs) * 1000;
     session.dropWaiting(({ place, message }) => {
       const sinceMs = place / 1000;
+      // `isOver` confirms that the age limit has passed even when the uncertainty of the clock is allowed for.
       if (place < oldest && journal.isOver(sinceMs, sinceMs + host.limits.queueAgeMaxMs)) return true;
       return journal.hasExpired(message);
     });
@@ -212,10 +223,12 @@ export class SlotQueues implements SessionObserver {
     if (session.incomingCount > 0) this.#journal.write(keyPrefixes.incoming + session.clientId, undefined);
   }
 
+  /** True if a message that looks expired may not be, given the uncertainty of the clock. */
   isExpiryUncertain({ message }: Delivery): boolean {
     return !this.#journal.hasExpired(message);
   }
 
+  /** Called when a delivery is added, sent or released. */
   onDelivery(session: Session, delivery: Delivery): void {
     const { stored, place, isReleased } = delivery;
     if (stored === undefined) return;
@@ -224,12 +237,14 @@ export class SlotQueues implements SessionObserver {
     this.#write(session, delivery);
   }
 
+  /** Called when a delivery leaves its session. */
   onEnded({ clientId }: Session, { stored }: Delivery): void {
     if (stored === undefined) return;
     this.#journal.write(deliveryKey(stored.id, clientId), undefined);
     this.release(stored.id);
   }
 
+  /** Stores the packet identifiers of the client's own QoS 2 messages that still await PUBREL. */
   onIncoming(session: Session): void {
     const connection = this.#clients.get(session.clientId)?.record.connection.id ?? '';
     const packetIds = session.incomingIds();
@@ -242,6 +257,7 @@ export class SlotQueues implements SessionObserver {
     if (why !== 'refused') this.#journal.host.onDropped(why, clientId, message.topic);
   }
 
+  /** Returns a loaded delivery to its session. Returns false if its record is obsolete. */
   #restore(record: DeliveryRecord, message: Message, stored: StoredMessage): boolean {
     const client = findClientOf(this.#clients, record);
     if (client?.session === undefined || !client.record.isStored) return false;
@@ -295,8 +311,8 @@ function deliveryKey(messageId: string, clientId: string): string {
 }
 
 /**
- * The serial under which a withheld command is stored. It has the form of an ordinary record of a source's last
- * command, because earlier releases know and remove those.
+ * The serial under which a withheld command is stored. It looks like the last command of an ordinary source, so that
+ * earlier releases can also read and clean up the record.
  */
 function toWithheld({ source, number }: Serial): Serial {
   return { source: `${source} withheld`, number };

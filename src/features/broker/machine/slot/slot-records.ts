@@ -16,7 +16,8 @@ type Entry = readonly [key: string, value: Uint8Array];
 /** The records from which a slot is loaded, grouped by kind, with the step budget for loading them. */
 export class SlotRecords {
   /**
-   * Counts the given steps, and returns true when the load must yield. All code that loads the slot shares this budget.
+   * Adds the given number of steps to the current time slice, and returns true when that slice is used up and the load
+   * must yield. All code that loads the slot shares this budget.
    */
   readonly isFull: IsFull;
   readonly #byPrefix = new Map<string, Entry[]>();

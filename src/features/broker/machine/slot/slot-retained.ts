@@ -36,7 +36,7 @@ export class SlotRetained {
   #mayExpire = true;
   /** What this slot has added to the node's counters, which `unload` subtracts again. */
   readonly #counted = { count: 0, bytes: 0 };
-  /** Accounts the memory of the messages with the heap guard, which keeps logins from filling the node's heap. */
+  /** Reports the memory of the messages to the heap guard, which keeps MQTT users from filling the node's heap. */
   readonly #holding: Holding | undefined;
   /** Accounts the messages that name their user to that user's quota. */
   readonly #charges: RetainedCharges;
@@ -47,6 +47,7 @@ export class SlotRetained {
     this.#charges = new RetainedCharges(journal.host.users);
   }
 
+  /** Loads the stored records in time slices. `isFull` counts the work done, and is true when it is time to yield. */
   *load(records: readonly (readonly [string, Uint8Array])[], isFull: IsFull): Sliced<void> {
     const all: RetainedRecord[] = [];
     for (const [key, value] of records) {
@@ -89,7 +90,8 @@ export class SlotRetained {
       host.onRetainRefused(message);
       return codes.quota;
     }
-    // The code is `busy`, because with any other refusal an MQTT 3.1.1 client would get an acknowledgement.
+    // Return `busy`, which withholds the acknowledgement. MQTT 3.1.1 has no negative acknowledgement, so with any other
+    // refusal its client would believe that the message was stored.
     if (refusable !== undefined && this.#mustWithhold(refusable, isDuplicate, value, earlier)) return codes.busy;
     if (isDuplicate) return codes.success;
     if (earlier !== undefined) this.#count(earlier, -1);
@@ -159,6 +161,7 @@ export class SlotRetained {
 
   /** The records after the topic `after` that share the filter's literal prefix. */
   *#findCandidates(filter: string, after: string): Generator<RetainedRecord, void> {
+    // Appending NUL gives the smallest key that sorts after the topic `after`.
     const [prefix, next] = [filterToPrefix(filter), `${keyPrefixes.retained}${after}\0`];
     for (const record of this.#records.from(prefix > next ? prefix : next)) {
       if (!record.key.startsWith(prefix)) return;
@@ -167,8 +170,8 @@ export class SlotRetained {
   }
 
   /**
-   * True if a full store must refuse the message. The refusal is recorded, because a duplicate command stores nothing,
-   * and so must be refused even if there is capacity by then.
+   * True if the message must be refused because the node's state store is full. The refusal is recorded, because a
+   * resent command is never applied, and so must be refused again even if the store has capacity by then.
    */
   #mustWithhold(serial: Serial, isDuplicate: boolean, value: Uint8Array, earlier: Uint8Array | undefined): boolean {
     const journal = this.#journal;
@@ -226,6 +229,9 @@ export function filterToPrefix(filter: string): string {
 
 /** The heap guard treats all retained messages as one owner, because most do not record their user. */
 const retainedPayer = { owner: 'publishers of retained messages', quotas: noQuotas };
+/** Maximum number of messages that one sweep removes. */
 const sweepMessagesMax = 5000;
+/** A page ends once it has this many bytes. */
 const pageBytes = 32_768;
+/** A page also ends once this many topics were examined, whether or not they matched. */
 const pageTopicsMax = 1000;

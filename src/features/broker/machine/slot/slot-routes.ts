@@ -22,7 +22,9 @@ export class SlotRoutes {
   /** The shared subscriptions, by their full filter including `$share/name/`. */
   readonly #groups = new Map<string, SharedGroup>();
   readonly #groupTree = new FilterTree<SharedGroup>();
+  /** Caches the results of `findSlots`. */
   readonly #slotsOfTopic = new Map<string, readonly number[]>();
+  /** `#uncertain` as an array, or `undefined` if that must be rebuilt. */
   #uncertainList: readonly number[] | undefined;
   #filterCount = 0;
 
@@ -64,6 +66,7 @@ export class SlotRoutes {
     this.#filterCount += route.filters.length;
     for (const filter of route.filters) this.#slots.add(`/${filter}`, route.slot);
     for (const member of route.members) {
+      // `text` is the full filter, and `filter` is the part after `$share/name/`.
       const { text, filter } = member.subscription;
       const group = this.#groups.get(text) ?? new SharedGroup(text);
       this.#groups.set(text, group);

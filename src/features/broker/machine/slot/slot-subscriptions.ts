@@ -39,6 +39,8 @@ export class SlotSubscriptions {
 
   /** The slot's route. It stays the same object until something changes, so callers can compare by identity. */
   get route(): SlotRoute {
+    // Rebuild the filters once the removed subscriptions outnumber the remaining ones. `cover` extends a list of
+    // filters so that it also matches the given one.
     if (this.#removedCount > this.#subscribers.size) {
       this.#filters = [];
       for (const { filter } of this.#subscribers.keys()) this.#filters = cover(this.#filters, filter);
@@ -73,10 +75,12 @@ export class SlotSubscriptions {
     for (const { group } of session?.subscriptions.values() ?? []) if (group !== undefined) this.renewRoute();
   }
 
+  /** Adds or replaces a subscription. Its `text` is the filter as the client sent it, including any `$share/name/`. */
   add(client: SlotClient, session: Session, subscription: PlainSubscription): void {
     const { clientId, record } = client;
-    // Skip the write, because most devices repeat their subscriptions at each login. Only a merge after a partition
-    // needs the newer time, and strict slots never merge.
+    // Most devices repeat their subscriptions at each login, so skip the write if nothing has changed. The record's
+    // newer time matters only when the two sides of a partition are merged, and a strict slot never has two owners
+    // whose records could be merged.
     if (
       this.#journal.host.isStrict?.() === true &&
       isSame(subscription, session.subscriptions.get(subscription.text))
@@ -111,6 +115,8 @@ export class SlotSubscriptions {
   /** Like `deleteAll`, in memory only. */
   forgetAll({ record, holding }: SlotClient, { subscriptions }: Session): void {
     if (subscriptions.size === 0) return;
+    // Only the subscriptions of a persistent session (`isStored`) are counted here. `holding` charges them, and their
+    // memory, to the quota of the client's user.
     const storedCount = record.isStored ? subscriptions.size : 0;
     let bytes = 0;
     for (const subscription of subscriptions.values()) {
@@ -125,6 +131,7 @@ export class SlotSubscriptions {
   /** Like `add`, in memory only. */
   restore(client: SlotClient, session: Session, plain: PlainSubscription): void {
     const { host, slot } = this.#journal;
+    // `mayRead` is unset, because read permissions are checked on the node where the client is connected.
     const subscription = { ...plain, mayRead: undefined };
     session.subscriptions.set(plain.text, subscription);
     if (client.record.isStored) host.counters.subscriptions += 1;

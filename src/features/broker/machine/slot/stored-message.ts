@@ -24,7 +24,8 @@ const layout: Layout<MessageFields> = {
     time.write(writer, message.expiresAt);
     if (message.properties === undefined) writer.u8(0);
     else writeProperties(writer, message.properties);
-    // Earlier releases skip what follows the properties.
+    // `retainer` is the user whose quota pays for a retained message. It comes last, because earlier releases ignore
+    // the bytes after the properties.
     if (message.retainer !== undefined) writer.text(message.retainer);
   },
   read: (reader) => {
@@ -34,9 +35,11 @@ const layout: Layout<MessageFields> = {
     const retain = flag.read(reader);
     const publisher = text.read(reader);
     const at = time.read(reader);
-    // A program's headers can contain strings that MQTT forbids. Such a message is delivered without its properties.
+    // `readProperties` returns a string if the properties are invalid. That can happen when a program has published the
+    // message with headers that MQTT forbids. Such a message is delivered without its properties.
     const read = readProperties(reader, 'publish');
     const retainer = typeof read === 'string' || reader.remaining === 0 ? undefined : text.read(reader);
+    // Skip any fields that a later release has appended.
     reader.rest();
     const properties = typeof read === 'string' || read === noProperties ? undefined : read;
     return {

@@ -59,8 +59,10 @@ export function isOlder(next: ReportOrder, last: ReportOrder): boolean {
   const { 3: nextMs } = next;
   const { 3: lastMs } = last;
   if (nextMs !== undefined && lastMs !== undefined && nextMs !== lastMs) {
+    // Both have device timestamps. Those decide, unless the device's clock was set back between the two.
     return nextMs < lastMs ? !isSetBack(next, last, lastMs - nextMs) : isSetBack(last, next, nextMs - lastMs);
   }
+  // Otherwise the order of arrival decides, unless the later arrival is an old reading from the device's backlog.
   return wasReceivedFirst(next, last) ? !isBacklog(last, next) : isBacklog(next, last);
 }
 
@@ -75,10 +77,12 @@ function wasReceivedFirst(one: ReportOrder, other: ReportOrder): boolean {
 }
 
 /**
- * Detects that connection numbers have restarted at a lower value. A connection's number is its start time in
- * microseconds, or higher if it must exceed numbers from a clock that was ahead. A restart of all nodes forgets such
- * inflated numbers. Returns true if `high` has an inflated number, and `low` has a plain time from after the arrival of
- * `high`.
+ * Detects that connection numbers have restarted at a lower value, so that the lower number belongs to the newer
+ * connection.
+ *
+ * A connection's number is normally its start time in microseconds. If some clock was once ahead, numbers are inflated
+ * beyond the current time, because they must keep growing. A restart of all nodes forgets that. Returns true if `high`
+ * has an inflated number, and `low` has a normal one from after the arrival of `high`.
  */
 function hasNumberingRestarted(low: ReportOrder, high: ReportOrder): boolean {
   const limit = 1000 * (low[2] + skewMsMax);
@@ -145,4 +149,5 @@ export function findOrder({ topic, value, headers }: OrderedEvent, nowMs: number
     : [connection, arrival, nowMs, ownMs];
 }
 
+/** Matches `{connection} {arrival} [{offset} [live]]`, as `orderToHeader` writes it. */
 const headerForm = /^(\d{1,16}) (\d{1,16})(?: (-?[\d.]{1,20})( live)?)?$/;

@@ -37,6 +37,7 @@ export function optionsOf({ options = {} }: Pick<DesiredSpec, 'options'>, name: 
 /** Applies a change. Returns `current` itself if nothing changes. */
 export function applyDesiredChange(current: DesiredSpec, change: DesiredChange, nowMs: number): DesiredSpec {
   const { values: given, tolerance, confirm } = change;
+  // Options with their default value are not stored.
   const own = withoutUndefined({
     tolerance: tolerance === 0 ? undefined : tolerance,
     confirm: confirm === 'report' ? undefined : confirm,

@@ -141,6 +141,7 @@ export function endWrite(
     return change(sync, { misses: undefined, refusal: undefined, deliveredTo });
   }
   if (end.kind === 'unknown') return change(sync, { misses: undefined });
+  // The write was not sent, so it counts as a miss and no longer as a try.
   const dueMs = Math.floor(nowMs + retryDelayMs(missBackoff, misses, random));
   return { ...sync, tries: tries - 1, misses: misses + 1, dueMs };
 }
@@ -151,8 +152,8 @@ export function mergeSyncs(one: Sync | undefined, other: Sync | undefined): Sync
 }
 
 /**
- * Starts a new version. It is at least the time in seconds, so it keeps growing even if the record is lost, and fits
- * into 32 bits.
+ * Starts a new version. The version number is at least the current time in seconds, so that it keeps growing even if
+ * the record is lost. Seconds keep it within 32 bits.
  */
 function beginVersion(stored: Sync | undefined, digest: number, nowMs: number): Sync {
   return { version: Math.max((stored?.version ?? 0) + 1, Math.floor(nowMs / 1000)), digest };
@@ -160,7 +161,7 @@ function beginVersion(stored: Sync | undefined, digest: number, nowMs: number): 
 
 function listDiffering({ deliveredTo }: Sync, goal: Goal, { reported, session }: SyncInput): [string, unknown][] {
   // A delivery counts only for its connection, because a device that never reports a value may lose it when it
-  // reconnects.
+  // reconnects. While the device has no connection, its last delivery still counts.
   const isDelivered = deliveredTo !== undefined && deliveredTo === (session ?? deliveredTo);
   return Object.entries(goal.values).filter(([name, value]) => {
     const options = optionsOf(goal, name);

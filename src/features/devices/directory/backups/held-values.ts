@@ -42,12 +42,14 @@ interface Held {
   readonly rounds: Map<string, number>;
 }
 
-/** Number of slots to which the values of a lost node are written concurrently. */
+/**
+ * Number of slots, the partitions of the device records, to which the values of a lost node are written concurrently.
+ */
 const concurrentStoresMax = 32;
 const stopMsMax = 3000;
 /**
- * Maximum wait for the unsynced log write of this node's own values. A healthy disk is far quicker, and a slow one must
- * not delay reports that another node has synced.
+ * Maximum wait for the log write when this node backs up its own values without a disk sync. A healthy disk is far
+ * quicker. A slow one must not delay reports that another node has already synced.
  */
 const ownWriteMsMax = 50;
 
@@ -67,7 +69,7 @@ export class HeldValues {
   readonly #owners: Owners;
   readonly #saved: SavedValues;
   readonly #log: ValueLog;
-  /** Backups by node name. Each is bounded by the size of that node's outbox. */
+  /** Backups by node name. Each is bounded, because its sender limits how many updates it has pending. */
   readonly #held = new Map<string, Held>();
   /** Updates of nodes that are gone, and from before a crash of this node, until their records have them. */
   readonly #orphans = new Set<HeldUpdates>();
@@ -115,8 +117,8 @@ export class HeldValues {
   }
 
   /**
-   * Merges the values that this node has for a device. `marks` are fields of its record, by which the values of a
-   * removed device of the same name are excluded.
+   * Merges the values that this node has for a device. `marks` are fields of the device's record. They are used to
+   * exclude values that came from an earlier, removed device of the same name.
    */
   activityOf(name: string, marks: DeviceMarks): Activity {
     const wallMs = this.#context.clock.wallMs();
@@ -132,6 +134,7 @@ export class HeldValues {
    */
   forget(name: string, removed: number): void {
     for (const waiting of this.#all) {
+      // `since` is a time at which the device of the update is known to have existed.
       if ([waiting.get(name) ?? []].flat().every(({ since = 0 }) => since < removed)) waiting.delete(name);
     }
   }
@@ -145,8 +148,8 @@ export class HeldValues {
   }
 
   /**
-   * Writes everything that this node holds to the records, for a limited time. After it has left, the remaining nodes
-   * may be too few to store anything.
+   * Called before this node leaves the cluster. Writes everything that it holds to the records, for a limited time,
+   * because afterwards the remaining nodes may be too few to store anything.
    */
   async storeAll(): Promise<void> {
     for (const updates of this.#ofOthers) if (updates.size > 0) void this.#store(updates);
@@ -180,7 +183,10 @@ export class HeldValues {
     }
   }
 
-  /** The updates held for other nodes. A node that is its own backup has newer values in its outbox. */
+  /**
+   * The updates held for other nodes. This node can also be its own backup, but those updates are omitted, because it
+   * has newer ones in its queue of pending record writes.
+   */
   get #ofOthers(): readonly HeldUpdates[] {
     return [...this.#held].flatMap(([node, { updates }]) => (node === this.#context.self.name ? [] : [updates]));
   }
@@ -190,6 +196,7 @@ export class HeldValues {
     return [this.#saved, ...this.#orphans, ...this.#ofOthers];
   }
 
+  /** Makes updates orphans, and writes them to their records on behalf of their node. */
   async #adopt({ updates }: Pick<Held, 'updates'>): Promise<void> {
     this.#orphans.add(updates);
     await this.#store(updates);
@@ -229,6 +236,7 @@ export class HeldValues {
       try {
         // A node that is still running may have stored or removed some of these updates in the meantime.
         const updates = part.flatMap((name) => waiting.get(name) ?? []);
+        // `tell` applies the updates on the node that owns the slot.
         if (updates.length > 0) await this.#owners.call(slot, 'tell', updates);
         this.#onStored(waiting, updates);
         if (names.length > part.length) queue.push([slot, names.slice(part.length)]);
@@ -242,8 +250,8 @@ export class HeldValues {
 }
 
 /**
- * Drops a device, and returns whether the log may have it. The log still has a device that `forget` has deleted from
- * `updates`.
+ * Drops the update of a device, and returns whether the log may have one. That is decided from `rounds`, because
+ * `forget` deletes from `updates` without writing to the log.
  */
 function drop({ updates, rounds }: Held, name: string): boolean {
   updates.delete(name);

@@ -1,8 +1,10 @@
 /**
  * Bounds what a node keeps on disk for one device. A node that stops saves the latest values that it could not write to
- * the device's record, and several stops in a row can each leave such a part. A part's `since` is a time such that a
- * later removal of the device invalidates it. Its `claim` lets it create the record if there is none. A value is a
- * tuple that begins with the name of its property.
+ * the device's record, and several stops in a row can each leave such a part.
+ *
+ * A part becomes invalid if the device is removed after the part's `since`. Its `claim` says where the device was
+ * connected, and lets the part create the device's record if there is none. A value is a tuple that begins with the
+ * name of its property.
  */
 import { sameBytes } from '../../../../base/bytes.js';
 import { joinValues, type LastValue, noActivity } from '../activity.js';
@@ -43,6 +45,7 @@ export function findNeededParts(
     // invalidates this part too.
     const isOlder = since <= (next.since ?? Infinity);
     const values = isOlder ? activity.values.filter((value) => !isReplaced(value)) : activity.values;
+    // A part without values is still needed if it has a claim and the next newer part has none.
     const makesRecord = claim !== undefined && (parts.at(-1) ?? next).claim === undefined;
     if (values.length === 0 && !makesRecord) continue;
     const needed = { ...part, activity: { values, log: activity.log } };

@@ -30,6 +30,7 @@ export class SavedValues {
   constructor(context: DirectoryContext, store: StateStore, wire: DirectoryWire) {
     this.#context = context;
     this.#store = store;
+    // An exempt table accepts writes even when the store is over its size limit.
     this.#table = createExemptTable(store, 'last values');
     this.#wire = wire;
   }
@@ -56,6 +57,7 @@ export class SavedValues {
     const { throttle, clock, count, logger } = this.#context;
     const cut: string[] = [];
     for (const { name, claim, activity = noActivity, since, savedMs } of updates) {
+      // Charge the directory's CPU budget with a tenth of the typical work on a device.
       await throttle.awaitTurn(0.1);
       await this.#store.ready();
       const next = { claim, activity, since, savedMs: savedMs ?? clock.wallMs() };

@@ -10,9 +10,11 @@ export const unknownOriginMessage = `saved values are more than ${forgetS / 86_4
 
 /**
  * Determines whether latest values from a backup or a data directory come from the current device (`present`), or from
- * a removed one with the same name. The update's `since` is compared with the record's time of removal, both in
- * microseconds. A removal is forgotten after some days, so an update that was saved longer ago is `unknown` unless the
- * device's entry has stayed unchanged since.
+ * a removed one with the same name. The update's `since` is a time at which its device existed, and is compared with
+ * the record's time of removal, both in microseconds.
+ *
+ * A removal is forgotten after `forgetS` seconds. An update that was saved longer ago is therefore `unknown`, unless
+ * the device's entry was last changed (`entryRevision`) no later than `since`.
  */
 export function judgeOrigin(
   { since, savedMs }: DirectoryUpdate,

@@ -18,7 +18,10 @@ export interface UnstoredUpdates {
   findUnstored(name: string): DirectoryUpdate | undefined;
 }
 
-/** Access to the other nodes. */
+/**
+ * Access to the other nodes. `withReports` runs a callback when this node next sends a batch of reports, and `degraded`
+ * lists the nodes that have a slow disk or were just partitioned.
+ */
 export interface BackupDeps {
   readonly rpc: RpcManager;
   readonly durablePublisher: Pick<Sinks, 'withReports'>;
@@ -98,7 +101,10 @@ export class ValueBackups {
   readonly #client;
   readonly #unstored: UnstoredUpdates;
   readonly #avoidedUntil = new Map<string, number>();
-  /** The current backups, as name and epoch. They have everything except `#changed`. */
+  /**
+   * The current backups, each as its name and epoch, which identifies one run of a node. They have everything except
+   * `#changed`.
+   */
   #backups: readonly string[] = [];
   /** The members of `#backups` that have also synced everything to disk. */
   #synced: readonly string[] = [];
@@ -107,6 +113,7 @@ export class ValueBackups {
    * bring removed devices back.
    */
   readonly #possibleBackups = new Map<string, string>();
+  /** Numbers the attempts, so that a backup can tell new updates from those of earlier attempts. */
   #round = 0;
   /**
    * Timeout before another node is tried. It adapts, because a new backup needs all values, which only adds load if the
@@ -204,7 +211,8 @@ export class ValueBackups {
   }
 
   readonly #onDue = (): void => {
-    // The round may be gone: a lingering round can have been sent early, with an urgent report.
+    // No round may be scheduled any more: one that was waiting for a larger batch can have been sent early, with an
+    // urgent report.
     this.#isDue = this.#next !== undefined;
     if (!this.#isSending) void this.#sendAll();
   };
@@ -256,6 +264,7 @@ export class ValueBackups {
       this.#round += 1;
       if (nodes.length === 0) break;
       const backups = nodes.map((node) => this.#nameOf(node));
+      // A backup needs all values if it is new, or if it must now sync and has not synced the earlier ones.
       const isNew = requests.some(
         ({ node, skipsSync }) => !(skipsSync ? this.#backups : this.#synced).includes(this.#nameOf(node)),
       );
@@ -263,8 +272,8 @@ export class ValueBackups {
       const calls = Math.max(Math.ceil(names.length / devicesPerBatch), isNew ? 1 : 0);
       const collect = (at: number): Changes =>
         this.#collect(names.slice(at * devicesPerBatch, (at + 1) * devicesPerBatch));
-      // The first calls to all backups start together, and most rounds have no others. So they share one collected
-      // batch.
+      // The first batch goes to all backups at the same moment, and is the only one in most rounds, so it is collected
+      // once and shared.
       let first: Changes | undefined;
       const batches = { calls, isWhole: isNew, get: (at: number) => (at === 0 ? (first ??= collect(0)) : collect(at)) };
       const succeeded = await Promise.all(requests.map((request) => this.#sendTo(request, batches)));
@@ -374,6 +383,8 @@ export class ValueBackups {
     const others = this.#listOthers();
     if (others.length === 0) return failed.size === 0 ? [{ node: self.name, skipsSync: false }] : [];
     const degraded = this.#degraded.list();
+    // Lower is better. A node that has recently failed is worst, then a degraded one, so a rank below 2 means healthy.
+    // The last term makes the order by name begin after this node.
     const rank = (node: string): number =>
       ((this.#avoidedUntil.get(node) ?? 0) > clock.now() ? 4 : 0) +
       (degraded.includes(node) ? 2 : 0) +

@@ -37,6 +37,7 @@ export class ValueLog {
   readonly #logs: Logs;
   readonly #log: Log;
   readonly #alarm: Alarm;
+  /** The updates that the replay at startup has recovered, by source id. */
   readonly #found = new Map<number, HeldUpdates>();
   /** The id by which the log refers to each set of updates. */
   readonly #sources = new WeakMap<HeldUpdates, number>();
@@ -141,6 +142,7 @@ export class ValueLog {
     if (this.#isCompacting) return this.#scheduleCompaction();
     this.#isCompacting = true;
     try {
+      // Everything before this position can be deleted once the needed updates are rewritten.
       const { next } = this.#log;
       this.#log.endFile?.();
       // The last file of a log is never deleted, so start a new one even if no updates are needed.

@@ -15,6 +15,7 @@ export class FirstNames {
   constructor(after: string, prefix: string, count: number) {
     this.after = after > prefix ? after : prefix;
     this.#count = count;
+    // The smallest string that is greater than all names with this prefix.
     if (prefix !== '') this.#end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
   }
 

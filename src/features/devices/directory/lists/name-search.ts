@@ -6,7 +6,7 @@ import { FirstNames } from './first-names.js';
 import type { RecordSieve } from './record-sieve.js';
 import { findIndexAfter } from './sorted-names.js';
 
-/** Sorting all names takes several times as long as scanning them, so it is spread over this many searches. */
+/** Sorting all names takes several times as long as scanning them, so each search sorts only one in this many slots. */
 const sortingSearches = 16;
 /** Number of names that cost as much to sort as the work on one device. */
 const sortedPerDevice = 64;
@@ -81,6 +81,7 @@ export class NameSearch {
       else if (sieve.passesName(name) && sieve.passesRecord(name, value, isCurrent)) this.#add(first, name);
       return sieve.shouldYield;
     };
+    // The iterator calls `visit` for each record, and yields only when that returns true.
     for (const _ of this.#records.role.records(slot, visit)) if (!(await this.#pause(slot))) return;
   }
 

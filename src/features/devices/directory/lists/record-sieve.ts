@@ -17,6 +17,7 @@ const comparedPerDevice = 49_152;
  * Maximum number of bytes to search in one record. A search cannot yield, so a record that needs more passes unchecked.
  */
 const searchedBytesMax = 500_000;
+/** A longer pattern is cut to its last bytes. */
 const patternBytesMax = 16;
 /** MessagePack begins a short string with this byte plus its length. */
 const shortStringByte = 0xa0;
@@ -57,7 +58,9 @@ export class RecordSieve {
   readonly #devices: ReadonlySet<string> | undefined;
   /** Strings that a record must contain: the values of labels, and the parent. */
   readonly #values: readonly Pattern[];
+  /** The requested status of the desired state, such as `pending`. */
   readonly #desiredPattern: Pattern | undefined;
+  /** The scope, split into exact names, name prefixes, and the values of its label selectors. */
   readonly #scopeNames: ReadonlySet<string>;
   readonly #scopePrefixes: readonly string[];
   readonly #scopeValues: readonly Pattern[];
@@ -65,6 +68,7 @@ export class RecordSieve {
 
   constructor(query: ScopedQuery) {
     const { labels = {}, scope = ['*'], parent, state, wanted, search } = query;
+    // A filter by desired state carries its `devices` in `withWanted`.
     const { devices } = query.withWanted ?? query;
     const names = scope.filter((selector) => !isLabelSelector(selector));
     this.query = query;
@@ -81,6 +85,7 @@ export class RecordSieve {
     this.#scopeValues = scope.filter(isLabelSelector).map((one) => toPattern(one.slice(one.indexOf('=') + 1)));
     const patterns = this.#values.length + this.#scopeValues.length;
     this.needsRecords = patterns > 0 || (state ?? wanted ?? search) !== undefined;
+    // The cost of this constructor.
     this.#work = patterns / 16 + (scope.length + (devices?.length ?? 0)) / namesPerDevice;
   }
 
@@ -99,6 +104,7 @@ export class RecordSieve {
   passesRecord(name: string, bytes: ValuePlace, isCurrent: boolean): boolean {
     if (!this.needsRecords) return true;
     const state = this.#state;
+    // A header without a state cannot rule the record out.
     if (state !== undefined && (readState(bytes.block, bytes.start) ?? state) !== state) return false;
     if (bytes.length * (1 + this.#values.length + this.#scopeValues.length) > searchedBytesMax) return true;
     if (isCurrent && this.#desiredPattern !== undefined && !this.#has(bytes, this.#desiredPattern)) return false;

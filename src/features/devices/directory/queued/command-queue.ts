@@ -14,6 +14,7 @@ import type { OwnedRecords } from '../owned-records.js';
 /** Maximum number of distinct command names in the queue of one device. */
 const queuedMax = 16;
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 10_000 };
+/** An attempt that took this long has waited for the device to poll. */
 const longAttemptMs = 900;
 /** Maximum size of a queued command, and of its outcome. */
 const bytesMax = 16_384;
@@ -22,7 +23,8 @@ const failureBytes = 128;
 const cancelled = failure('cancelled', 'the command was cancelled before it was sent');
 
 /**
- * The state of the loop that works through one device's queue. `pauses` counts the unsent attempts, for the backoff.
+ * The state of the loop that works through one device's queue. `pauses` counts the attempts that could not be sent, for
+ * the backoff.
  */
 interface Delivery {
   isRunning: boolean;
@@ -63,12 +65,15 @@ export class CommandQueue {
     if (this.#sizeOf(command) > bytesMax) {
       throw new ClusterError('too-large', `a kept command has at most ${bytesMax} bytes`);
     }
+    // A command that a newer one replaces stays queued until the next step, so the total may exceed the number of
+    // names.
     if (new Set([...kept, command].map((one) => one.name)).size > queuedMax || kept.length >= 4 * queuedMax) {
       throw new ClusterError('overloaded', `${kept.length} commands are kept for device ${name} already`);
     }
     const replaced = kept.findLast((one) => one.name === command.name);
     const findGrowth = (): number =>
       this.#sizeOf(command) + failureBytes - this.#sizeOf(replaced && this.#unpack(replaced));
+    // Throws if memory is short.
     throwRefusal(this.#records.findRefusal(name, 'asked', findGrowth));
     this.#context.count('kept');
     await this.#records.write([{ name, before, after: { ...before, kept: [...kept, command] } }]);
@@ -128,6 +133,7 @@ export class CommandQueue {
       const outcome = findFailure(command, kept, nowMs);
       if (outcome !== undefined) return this.#end(name, command, outcome);
     }
+    // Check again when the next command expires, and at least once an hour.
     const expiryMs = Math.min(3_600_000, ...kept.map(({ untilMs }) => untilMs - nowMs));
     if (claim?.session === undefined || claim.state !== 'online') return expiryMs;
     await this.#mark(name, first, { isSending: true });
@@ -140,7 +146,7 @@ export class CommandQueue {
     await this.#mark(name, first, { isSending: false });
     const pauseMs = retryDelayMs(backoff, delivery.pauses, this.#context.random);
     delivery.pauses += 1;
-    // An attempt that has waited for the device to poll needs no further delay. The device may poll only briefly.
+    // Do not pause after an attempt that has already waited for the device to poll, because the next poll may be brief.
     const waitedMs = dueNowMs(this.#context.clock) - nowMs;
     return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }

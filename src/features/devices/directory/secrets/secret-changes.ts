@@ -76,12 +76,14 @@ export class SecretChanges {
       throw new ClusterError('conflict', `device ${device} has this secret already`);
     }
     const nowMs = Math.floor(context.clock.wallMs());
-    // The clock of the node that made the last change may be ahead.
+    // The overlap must begin after the last change of the entry (`entryRevision`, in microseconds), whose node may have
+    // had a clock that was ahead.
     const overlap = { sinceMs: Math.max(nowMs, Math.floor(entryRevision / 1000) + 1), untilMs: nowMs + overlapMs };
     const change = { kind: 'rotate', name, secret, overlap, nowMs } as const;
     const refuse = (why: unknown): void => {
       if (typeof why === 'string') throw new ClusterError('conflict', `device ${device}: ${why}`);
     };
+    // A dry run, so that a refused rotation broadcasts nothing.
     refuse(changeSecrets({ entry }, change));
     // Broadcast the overlap first, so that a crash cannot leave a rotated secret whose connections never end.
     await holders.broadcastOverlap({ device, ...overlap });
@@ -103,6 +105,7 @@ export class SecretChanges {
   async #read(device: string): Promise<DeviceRecord> {
     const { owners, context } = this.#deps;
     const { record, isPartial } = await owners.call(device, 'get', {});
+    // The owner has started without its earlier records, so an empty record proves nothing.
     if (isPartial && record.entryRevision === undefined) {
       throw new ClusterError('unavailable', `the record of device ${device} is out of reach`);
     }
@@ -110,4 +113,5 @@ export class SecretChanges {
   }
 }
 
+/** Allowance for the difference between the clocks of two nodes. */
 const clockErrorMs = 60_000;
