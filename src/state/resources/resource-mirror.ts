@@ -15,6 +15,7 @@ export interface MirrorDeps {
   readonly registry: Registry;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** The keys that decrypt the commits, if the cluster encrypts its stored secrets. */
   readonly dataKeys: DataKeys;
   /** Persists the mirror, so that the node can start without the registry. */
   readonly store: StateStore | undefined;
@@ -22,6 +23,7 @@ export interface MirrorDeps {
 
 /** How long a starting node waits for the registry before it uses the resources stored on its disk. */
 const firstResponseMs = 3000;
+/** How long `current` waits for the watch to reach the revision that it has read from the registry. */
 const catchUpMs = 10_000;
 const watchAgainMs = 1000;
 const saveAgainMs = 2000;
@@ -37,6 +39,7 @@ export class ResourceMirror {
   /** Notified when `log` or `fault` may have changed. */
   readonly changes: Listeners<void> = new Listeners();
   readonly #deps: MirrorDeps;
+  /** The values of the registry keys under `resourceRoot`, by path. */
   readonly #keys = new Map<string, string>();
   #log = new ResourceLog();
   #error: ClusterError | undefined;
@@ -108,7 +111,7 @@ export class ResourceMirror {
     return this.#seenRevision >= 0 && this.#log.isSealedWith(key) && this.findUnused().length === 0;
   }
 
-  /** Returns the registry keys that are safe to delete, or none while the log may be stale. */
+  /** Returns the registry keys of parts that the log does not need, or none while the log may be stale. */
   findUnused(): string[] {
     return this.#error === undefined ? this.#log.findUnused(this.#keys.keys()) : [];
   }
@@ -146,7 +149,8 @@ export class ResourceMirror {
       if (change.path === headPath) this.#headRevision = 'value' in change ? change.revision : 0;
     }
     this.#seenRevision = event.revision;
-    // A deleted part may contain plain-text secrets, so remove it from the disk immediately.
+    // A new part matters only once the head lists it. A deleted part may contain plain-text secrets, so it must be
+    // removed from the disk immediately.
     const matters = changes.some((change) => change.path === headPath || !('value' in change));
     if (!isSnapshot && this.#error === undefined && !matters) return;
     this.#read();
@@ -194,8 +198,8 @@ export class ResourceMirror {
 }
 
 /**
- * Replaces the `not-found` error, whose default advice is to start a new registry. This node has known one, so that
- * would delete all resources.
+ * Replaces the `not-found` error of a missing registry, whose message advises starting a new one. This cluster already
+ * had a registry, so following that advice would delete all resources.
  */
 function explainAbsence(error: unknown): ClusterError {
   const known = ClusterError.from(error, 'internal');

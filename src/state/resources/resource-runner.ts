@@ -16,7 +16,10 @@ export interface RunnerDeps {
   readonly logger: Logger;
   readonly startup: Pick<Startup, 'parts'>;
   readonly findKind: (id: string) => ResourceKind | undefined;
-  /** If true, listeners are not started, because some of them dial devices and other brokers. */
+  /**
+   * If true, resources of the stage `listener` are not started. The node must not contact the outside world, and some
+   * of them connect to devices and other brokers.
+   */
   readonly isIsolated?: boolean;
   /**
    * Ids of resources that nobody deleted, but that are missing from a new registry. They stop without losing their
@@ -48,6 +51,7 @@ export class ResourceRunner {
   /** The resources on this node by id, in start order. */
   #locals = new Map<string, LocalResource>();
   #revision = 0;
+  /** The running loop of passes, or `undefined` while the runner is idle. */
   #passes: Promise<void> | undefined;
   /** Whether another pass is needed. */
   #isDue = false;
@@ -87,6 +91,7 @@ export class ResourceRunner {
    */
   refresh(): Promise<void> {
     this.#isDue = true;
+    // A pass must not inherit the deadline or the context of the RPC call that triggered it.
     this.#passes ??= outsideCalls(() => this.#runPasses());
     return this.#passes;
   }
@@ -118,6 +123,7 @@ export class ResourceRunner {
     let starting: ResourceState | undefined;
     this.#cancelRetry?.();
     for (const local of this.#plan(resources)) {
+      // `dueAt` is undefined if the resource has nothing to apply, or is being applied already.
       if (local.dueAt !== undefined) await pause();
       if (this.#isStopped) return;
       const dueAt = local.dueAt === undefined ? undefined : await this.#step(local, starting);
@@ -157,12 +163,14 @@ export class ResourceRunner {
   /** Returns the resources in the order of this pass. Removed ones come first, to free their ports and names. */
   #plan(resources: ResourceSet): readonly LocalResource[] {
     const { self, clock, logger, findKind, forgotten } = this.#deps;
+    // `onLate` is called when the code of a kind finishes after its timeout.
     const deps = { clock, logger, forgotten, onLate: () => void this.refresh() };
     const selected: [string, LocalResource][] = [];
     for (const [id, resource] of resources) {
       if (!isSelected(resource, self)) continue;
       const local = this.#locals.get(id) ?? new LocalResource(deps, resource);
       const kind = findKind(id);
+      // A desired kind of `undefined` keeps the resource from running.
       local.setDesired(this.#deps.isIsolated === true && kind?.stage === 'listener' ? undefined : kind, resource);
       selected.push([id, local]);
     }

@@ -40,6 +40,7 @@ export async function restoreHidden(
     for (const [path, value] of hidden) {
       const old = nodeAt(stored, toStoredPath(document, shown, path));
       const place = rangeWithTag(value, parsed);
+      // The stored text of a `!file` value is a file name, not the secret itself.
       if (isScalar(old) && old.tag !== '!file') {
         replacements.push([place, formatValue(old, stored.text, parsed, place)]);
       }
@@ -71,8 +72,8 @@ export function idOf({ tree }: YamlDocument, tenant: string | undefined): string
 }
 
 /**
- * Finds the `!hidden` values and their paths. It does not follow aliases, because their number has not been limited
- * yet.
+ * Finds the `!hidden` values and their paths. It does not follow YAML aliases: the document is not validated yet, so
+ * their expansion could be huge.
  */
 function findHidden({ tree }: YamlDocument): readonly (readonly [FieldPath, Scalar])[] {
   const found: (readonly [FieldPath, Scalar])[] = [];
@@ -93,8 +94,9 @@ function findHidden({ tree }: YamlDocument): readonly (readonly [FieldPath, Scal
 }
 
 /**
- * Maps a path in the given document to one in the stored document. List items have no names, and a secret must not be
- * sent to a neighboring item's server after items were added, removed or moved.
+ * Maps a path in the edited document to the same value's path in the stored document, or returns `undefined` if that is
+ * ambiguous. List items may have been added, removed or moved, so they are matched by content with those in `shown`.
+ * Otherwise the password of one server could be restored into the item of another.
  */
 function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath): FieldPath | undefined {
   const result: (string | number)[] = [];
@@ -117,6 +119,7 @@ function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath)
  */
 function findItem(items: readonly string[], old: readonly string[], index: number): number | undefined {
   const known = new Set(old);
+  // An item that differs from the old one at its index was edited, unless it equals another old item: then it moved.
   const isInPlace = items.length === old.length && items.every((item, at) => item === old[at] || !known.has(item));
   if (isInPlace) return index;
   const same = old.flatMap((item, at) => (item === items[index] ? at : []));
@@ -137,6 +140,8 @@ function nodeAt(document: YamlDocument, path: FieldPath | undefined): unknown {
 function formatValue(old: Scalar, stored: string, given: string, [start, end]: Range): string {
   const [from, to] = rangeOf(old, stored);
   const typed = stored.slice(from, to);
+  // Inside `[…]` or `{…}`, commas and brackets end an unquoted value, and a multi-line value depends on its
+  // indentation.
   const isSamePlace = lineBefore(stored, from) === lineBefore(given, start) && stored.charAt(to) === given.charAt(end);
   const fitsAnywhere = !typed.includes('\n') && (old.type !== 'PLAIN' || !/[,[\]{}]/.test(typed));
   return isSamePlace || fitsAnywhere ? typed : JSON.stringify(textOf(old));

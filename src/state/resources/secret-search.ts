@@ -3,7 +3,7 @@ import { createYield } from '../../base/time/turns.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import { type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
 
-/** `show` returns the YAML of a resource with its secrets hidden. */
+/** Dependencies of the search. `show` returns the YAML of a resource with its secrets hidden. */
 export interface SearchDeps {
   readonly keys: DataKeys;
   readonly clock: Clock;
@@ -23,14 +23,17 @@ export function createSecretSearch({ keys, clock, show }: SearchDeps): (resource
   return async (resources) => {
     const pause = createYield(clock);
     for (const resource of resources.values()) {
+      // `wouldWarn` is false if the node has a data key, or `notePlain` has already logged the warning.
       if (!keys.wouldWarn) return;
       const source = sourceOf(resource);
       if (seen.has(resource) || !maybeSecret.test(source)) continue;
       seen.add(resource);
+      // If hiding the secrets changes the YAML, it has some.
       if (secretFile.test(source) || (await show(resource)) !== source) return keys.notePlain();
       await pause();
     }
   };
 }
 
+/** Matches a secret that is included from a file. The YAML has only the file's name, so `show` does not hide it. */
 const secretFile = /(?:key|password|passphrase|secret|token|credentials): +!file /i;

@@ -8,6 +8,7 @@ export function sortByNeeds<Item extends { readonly needs: readonly string[] }>(
 ): Map<string, Item> {
   const sorted = new Map<string, Item>();
   const seen = new Set<string>();
+  // The stack of a depth-first search. `next` is the index of the item's next dependency to visit.
   const path: { readonly id: string; readonly item: Item; next: number }[] = [];
   const enter = (id: string): void => {
     const item = items.get(id);

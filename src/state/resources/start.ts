@@ -90,9 +90,12 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     digest,
     unique,
     findFields,
+    // A grace period delays the deletion of data after a commit, so that the commit can be undone. It needs disk space,
+    // and support on every node.
     allKeepGraces: () =>
       !dataOwnersOf(node).isDiskLow() &&
       findMissingCapability(node.rpc.instances(resourceContract), byTag(gracesTag)).length === 0,
+    // These two keep a new tenant from silently inheriting the data of a deleted tenant with the same name.
     refuseDeleted: (tenants) => refuseDeleted(node, tenants),
     warnOfData: (tenants) => warnOfData(node, tenants),
     dataKeys,
@@ -110,10 +113,12 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     setKind(name, kind);
     return () => setKind(name, undefined);
   };
+  // Watching a `config` resource registers a kind under the id of that one resource.
   const watchers = new ConfigWatchers(setKind);
   followGraces(node, mirror);
   mirror.changes.add(refresh);
   reportNodesWithoutTenants(node, mirror);
+  // Acknowledgements of device reports wait for rules and bridges (*sinks*), so deleted ones must be unregistered.
   const sinks = durablePublisherOf(node);
   if (sinks !== undefined) unlistDeleted(mirror, sinks, forgotten);
   followSecrets(node, mirror, editor);
@@ -122,7 +127,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const tenantDeps = { host: node, mirror, runner, editor };
   const usage = new UsageRecorder(tenantDeps);
   serve({ node, runner, mirror }, editor, checker, new NodeTenants(tenantDeps, digest));
-  // Stop as a module rather than as a feature: rules and listeners use later features, so they must stop before those.
+  // Stop before any feature does, instead of in `close`. Rules and listeners use features that started after this one,
+  // and those would otherwise stop first.
   parts.onStop('resources', async () => void (await Promise.all([runner.stop(), mirror.stop()])));
   return {
     commands: { ...createCommands(node, editor), define },
@@ -134,6 +140,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   };
 }
 
+/** Loads and starts the resources. The node stays unready until it has tried to open its listeners for clients. */
 async function startRunning({ startup }: HostNode, mirror: ResourceMirror, runner: ResourceRunner): Promise<void> {
   const onOpen = noteOpening(startup, 'listeners');
   runner.changes.add(() => (runner.hasTriedListeners ? onOpen() : undefined));
@@ -141,6 +148,9 @@ async function startRunning({ startup }: HostNode, mirror: ResourceMirror, runne
   await runner.refresh();
 }
 
+/**
+ * Lets the rotation of data keys re-encrypt the stored resources, and warns of secrets that are stored as plain text.
+ */
 function followSecrets(node: HostNode, mirror: ResourceMirror, editor: ResourceEditor): void {
   const { clock, logger } = node.parts;
   const dataKeys = dataKeysOf(node);
@@ -148,6 +158,7 @@ function followSecrets(node: HostNode, mirror: ResourceMirror, editor: ResourceE
   const search = createSecretSearch({ keys: dataKeys, clock, show: (resource) => editor.show(resource) });
   mirror.changes.add(() => {
     const [key] = dataKeys.ids;
+    // The first key is the current one. Report commits that are not encrypted with it, so that they get re-encrypted.
     if (key !== undefined && !mirror.log.isSealedWith(key)) dataKeys.oldValues.tell();
     search(mirror.log.resources).catch((error: unknown) =>
       logger.debug('a resource was not searched for secrets', { error }),
@@ -155,6 +166,9 @@ function followSecrets(node: HostNode, mirror: ResourceMirror, editor: ResourceE
   });
 }
 
+/**
+ * Creates the dependencies for validating resources on this node and on the others. The runner and editor share them.
+ */
 function createChecker(
   node: HostNode,
   kinds: ReadonlyMap<string, ResourceKind>,
@@ -224,6 +238,7 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
       check: (resources) => checkHere(checker, resources),
       test: async (given) => tests.test(await editor.readDrafts(given)),
       testHere: (draft) => tests.testHere(draft),
+      // Methods that end in `Here` cover only this node. The node that serves a command calls them on all nodes.
       tenants: () => tenants.list(),
       tenantInfo: ({ name }) => tenants.info(name),
       suspendTenant: ({ name }) => tenants.setSuspended(name, true),
@@ -238,6 +253,7 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
       quotasHere: ({ name }) => readQuotasHere(node, name),
       auditHere: ({ name, search, limit }) => auditOf(node).read(search, limit, name),
     },
+    // The tags announce what this release supports, so that other nodes can detect older releases.
     { id: 'node', tags: { [variablesTag]: 'yes', [tenantsTag]: 'yes', [beforeTag]: 'yes', [gracesTag]: 'yes' } },
   );
 }

@@ -15,13 +15,14 @@ export interface StoredResource {
   readonly revision: number;
   readonly nodes: NodeSelection;
   readonly needs: readonly string[];
-  /** The YAML, or a stand-in for it. Read it with `sourceOf`. */
+  /** The YAML, or a placeholder if `sourceWithVariables` is set. Read it with `sourceOf`. */
   readonly source: string;
   /**
-   * The YAML of a document that uses variables or belongs to a tenant. `source` is then a stand-in that older nodes
-   * reject.
+   * The YAML of a document that uses variables or belongs to a tenant. Older releases would misread such a document, so
+   * `source`, which is all they read, then holds a placeholder that they reject.
    */
   readonly sourceWithVariables?: string;
+  /** The files that the YAML includes with `!file`. */
   readonly files: Readonly<Record<string, ResourceFile>>;
   /**
    * A hash of the fields and files. Comments, layout, `nodes` and `needs` are excluded, so changing them restarts
@@ -35,8 +36,8 @@ export interface StoredResource {
 }
 
 /**
- * Two hashes: that of the password which an account's owner has chosen, and that of the one which its document had
- * before.
+ * A password that the owner of an account has chosen. `hash` is its hash, and `replaces` is the hash of the password
+ * that the account's document had before.
  */
 export interface ChosenPassword {
   readonly hash: string;
@@ -84,8 +85,8 @@ export function sourceOf({ source, sourceWithVariables = source }: StoredResourc
 }
 
 /**
- * Whether the fields use a variable in a form that older nodes would take for the literal secret. A config has no
- * secrets.
+ * Whether the fields refer to an environment variable, such as `${RULE_TOKEN}`, in a form that older releases do not
+ * resolve, and would use as the secret itself. A `config` resource has no secrets.
  */
 export function namesVariables(id: string, rawFields: unknown): boolean {
   const forms = /\$\$\{|\$\{(?:ACCOUNT|BRIDGE|BROKER|LISTENER|PRODUCT|RULE)_|"[eE][nN][vV]":"BROKER_/;
@@ -93,8 +94,8 @@ export function namesVariables(id: string, rawFields: unknown): boolean {
 }
 
 /**
- * Stand-in for a document that uses variables. Older nodes fail on an alias without an anchor, whatever the kind, and
- * report its name as the reason.
+ * Placeholder for a document that uses variables. It has a YAML alias without an anchor, so an older node fails to
+ * parse it, and its error message shows the name of the alias, which advises the upgrade.
  */
 export const sourceForOlderNodes = 'variables: *upgrade-this-node-to-read-the-variables-of-this-document\n';
 

@@ -1,8 +1,8 @@
 /**
- * Confines the resource commands of a tenant's login to that tenant. A tenant uses its *own* names, such as `rule/hot`,
+ * Confines the resource commands of a tenant's login to that tenant. A tenant uses short names, such as `rule/hot`,
  * which the cluster stores as `rule/tenant--acme.hot`. Each `input` translates a request to cluster names. Each
- * `output` translates the result back, and drops what belongs to others. With `isLocal`, the console calls only its own
- * node, because an older node would ignore part of the input.
+ * `output` translates the result back, drops what belongs to others, and hides revisions by reporting 0. With
+ * `isLocal`, the console calls only its own node, because an older node would ignore part of the input.
  */
 import { toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
 import { withRealCommit } from '../../host/operations/audit-rule.js';
@@ -57,7 +57,9 @@ export const deleteOfTenant: TenantCall<Deletion, ResourceCommit> = {
 const waitMsMax = 300_000;
 
 /**
- * `status` for a tenant: the state of its own resources on each node and its own warnings, but nothing about the nodes.
+ * `status` for a tenant: the state of its own resources on each node and its own warnings (`concerns`), but nothing
+ * about the nodes. Tenants cannot see revisions, so a request to wait for one sends `tenant` instead, which waits for
+ * the newest revision. Revision 0 is always reached, and so does not wait.
  */
 export const statusOfTenant: TenantCall<ReportQuery, readonly NodeReport[]> = {
   input: ({ revision, waitMs = 0 }, tenant) => {
@@ -75,6 +77,7 @@ function findOwnReport(
   const resources = toOwnRows(all, tenant).map((one) =>
     one.reason === undefined ? one : Object.assign(one, { reason: stripTenantPrefixes(tenant, one.reason) }),
   );
+  // A failed resource with `running` set only has an external problem, and does not make the node fail.
   const has = (state: string): boolean => resources.some((one) => one.state === state && one.running !== true);
   const state = (['starting', 'failed'] as const).find(has) ?? 'ready';
   const warnings = ofAll
@@ -95,7 +98,8 @@ function findOwnReport(
 
 function toSources(sources: readonly ResourceSource[], tenant: string): readonly ResourceSource[] {
   checkTenantSources(sources);
-  // Revisions are hidden from tenants. Convert numbers to strings, so that a tenant cannot probe for them.
+  // `before` says what the author last saw of each resource, as YAML or as a revision number, and a mismatch fails the
+  // commit. A tenant could guess the hidden revisions that way, so numbers are converted to strings, which never match.
   const toCluster = (before: NonNullable<ResourceSource['before']>): ResourceSource['before'] =>
     Object.fromEntries(Object.entries(before).map(([id, seen]) => [toOwnId(tenant, id), String(seen)]));
   const options = readCommitOptions(sources);
@@ -108,6 +112,7 @@ function toSources(sources: readonly ResourceSource[], tenant: string): readonly
   }));
 }
 
+/** Converts a tenant's `kind/name` to its cluster-wide id. Throws `not-found` for anything else. */
 function toOwnId(tenant: string, given: string): string {
   const id = toClusterId(tenant, given);
   if (tenantOf(id) === tenant && id.includes('/')) return id;
@@ -117,6 +122,7 @@ function toOwnId(tenant: string, given: string): string {
 /** Converts a commit to the tenant's view. The revision counts the commits of all tenants, so it is reported as 0. */
 function toOwnCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
   const warnings = commit.warnings && { warnings: toOwnRows(commit.warnings, tenant) };
+  // `withRealCommit` attaches the original commit for use on this node. The tenant does not receive it.
   return withRealCommit(
     {
       revision: 0,
@@ -128,12 +134,14 @@ function toOwnCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
   );
 }
 
+/** A tenant cannot roll back, so a change that can still be undone says to apply the earlier document instead. */
 function toOwnChanges<Change extends ResourceChange>(changes: readonly Change[], tenant: string): Change[] {
   return toOwnRows(changes, tenant).map((one) =>
     one.undoUntilMs === undefined ? one : Object.assign(one, { undoBy: 'apply' as const }),
   );
 }
 
+/** Selects the tenant's rows, and converts their ids to its short names. */
 function toOwnRows<Row extends { readonly id: string }>(rows: readonly Row[], tenant: string): Row[] {
   return rows.flatMap((row) => {
     const kind = kindOf(row.id);

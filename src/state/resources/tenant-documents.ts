@@ -10,8 +10,8 @@ import { findTenant, tenantName, toClusterName } from '../../base/tenant-names.j
 import { kindOf, type ResourceSet, sourceOf, tenantOf } from './stored-resource.js';
 
 /**
- * The kinds that isolate tenants, which are the only ones that a tenant can have. In a document of any other kind,
- * `tenant` is an ordinary field.
+ * The only kinds of resources that a tenant can have, because their code keeps tenants apart. In a document of any
+ * other kind, `tenant` is an ordinary field.
  */
 export const tenantKinds: ReadonlySet<string> = new Set([
   'account',
@@ -61,8 +61,9 @@ export function toClusterId(tenant: string, id: string): string {
 }
 
 /**
- * Quotas of one tenant. Each node holds all resources in memory, including the whole tree of each rule. A document is
- * read in one step, which must not delay other tenants.
+ * Quotas of one tenant: the number of its resources, and their total length in characters. They are low because each
+ * node holds all resources in memory. `document` limits the parsing of one document, which blocks the event loop for
+ * other tenants. `marksMax` counts YAML aliases and tags.
  */
 export const tenantLimits = {
   resourcesMax: 200,

@@ -10,18 +10,20 @@ import { ledgerOf } from './tenants/usage-ledger.js';
 
 /**
  * Finds the tenant data that the feature `resources` owns, for `scalebus tenant info` and `tenant remove`: usage
- * records, views of the audit log, and API tokens. Each call of `search.shared` reports one item, with the function
- * that removes it. Leftover tokens would become valid again for a later account with the same name and key.
+ * records, audit log entries that the tenant can view, and API tokens. Each call of `search.shared` reports one item
+ * that other nodes may report too, with the function that removes it.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     const [ledger, audit] = [ledgerOf(host), auditOf(host)];
     for (const tenant of audit.listTenants()) {
+      // `disown` retains the entries, but only the operator can read them afterwards.
       search.shared('views of the audit log', tenant, () => audit.disown(tenant));
     }
     await visitInTurns(host.parts.clock, search.tenants, (tenant) => {
       for (const row of ledger.read(tenant)) search.shared('days of usage', tenant, () => ledger.remove(row));
     });
+    // Leftover tokens would become valid again for a later account with the same name and key.
     const keys = host.api(registry);
     await visitInTurns(host.parts.clock, (await keys.list(tokensPath)).entries, ({ path, value }) =>
       search.shared('API tokens', findOwner(value), () => keys.delete(path)),
@@ -30,8 +32,9 @@ export function extend(host: FeatureHost): TenantPart {
 }
 
 /**
- * Returns the tenant that owns an API token. A user from a console's options can also have `@` in its name, so this
- * requires `mark`, which only the tokens of account resources have.
+ * Returns the tenant that owns a stored API token. A tenant's login name contains `@` and the tenant, but a user that
+ * is configured in a console's options can have `@` in its name too. Only the tokens of `account` resources have the
+ * field `mark`, so it tells the two apart.
  */
 function findOwner(text: string): string | undefined {
   try {

@@ -29,6 +29,7 @@ export interface DurablePublisher {
    * sinks may be stale.
    */
   readonly revision?: number | undefined;
+  /** Decides whose events may be delayed for larger batches. `undefined` if none may. */
   readonly pace?: SenderPace | undefined;
 }
 
@@ -55,8 +56,8 @@ export interface SenderPace {
 }
 
 /**
- * A cache for one topic, owned by the sender. It lets the durable publisher look up the receivers only after a change.
- * `memoRevision` starts at -1.
+ * A cache for one topic, owned by the sender, in which the durable publisher stores the topic's receivers. It looks
+ * them up again only when `memoRevision` is out of date. Initialize that to -1, which is never current.
  */
 export interface TopicMemo {
   memoRevision: number;
@@ -72,8 +73,8 @@ export interface KeepOptions extends PublishOptions {
    */
   readonly id?: string | undefined;
   /**
-   * The confirmation required from subscribers that are not sinks. Their failure changes the outcome only with
-   * `handled`.
+   * The confirmation required from subscribers that are not sinks. Their failure changes the outcome only with the
+   * level `handled`, which waits until their handlers have finished.
    * @defaultValue nothing
    */
   readonly level?: ConfirmLevel;
@@ -82,8 +83,8 @@ export interface KeepOptions extends PublishOptions {
   /** How long to wait for the sinks. @defaultValue `timeoutMs` */
   readonly waitMs?: number | undefined;
   /**
-   * Lets an event that only sinks receive skip the bus and its checks. The key and the headers MUST therefore be valid,
-   * and far below their limits.
+   * Lets an event that only sinks receive skip the bus, and with it the bus's validation. The key and the headers MUST
+   * therefore be valid, and far below their size limits.
    */
   readonly memo?: TopicMemo | undefined;
   /**
@@ -115,18 +116,19 @@ export interface Sinks extends DurablePublisher {
    */
   remove(kind: SinkKind, name: string): Promise<void>;
   /**
-   * Like `remove`, but skips a sink that runs on this node or is not in its list. In those cases it does not need the
-   * registry.
+   * Like `remove`, but does nothing if the sink runs on this node, or is not in this node's cached list of sinks. In
+   * those cases it does not need the registry.
    */
   removeListed(kind: SinkKind, name: string): Promise<void>;
   /**
-   * Records that the resource of a sink was deleted, or exists again. A node that stops the sink late registers it once
-   * more, so listeners are notified of the deletion again when that entry is removed.
+   * Records that the resource of a sink was deleted, or exists again. A node that learns of the deletion late can
+   * register the sink once more. When that entry is removed too, the listeners of `SinkDirectory` are notified of the
+   * deletion again.
    */
   setDeleted(kind: SinkKind, name: string, isDeleted: boolean): void;
   /**
-   * Records whether the resource of a bridge or rule is missing from a recreated registry. When such a sink stops on
-   * this node, it becomes _awaited_: reports wait until it runs again.
+   * Records whether the resource of a bridge or rule was lost, because the registry was recreated without it. When such
+   * a sink stops on this node, reports still wait for it, until it runs again.
    */
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void;
   /** Returns false if the sink certainly does not exist. */
@@ -138,7 +140,7 @@ export interface Sinks extends DurablePublisher {
   hasBacklog(id: string): boolean | undefined;
   /**
    * Runs `run` when the pending batch of reports is sent to the sinks, so that its writes share that batch. The delay
-   * is at most one batching interval (`Beat`), unless `lingers` is set.
+   * is at most one batching interval (`Beat`), or the longer `lingerMax` if `lingers` is set.
    */
   withReports(run: () => void, lingers?: boolean): void;
   /** Provides this node's access to the streams of the cluster. */
@@ -216,6 +218,7 @@ export interface BacklogEvent extends SinkEvent {
 
 /** The result of `keepOutput`. */
 export interface DurableOutput {
+  /** The number of receivers that the event has. 0 if there are none. */
   readonly reached: number;
   /** Resolves with `retry` only if the node stops. */
   readonly outcome: Promise<KeepOutcome>;
@@ -239,8 +242,8 @@ export interface Sink {
   /** The subscription group of a bridge or rule. The group's strategy chooses the node for each event. */
   readonly group?: string;
   /**
-   * The placement roles that store a rule's state. If the rule runs on few nodes, other nodes hold replicas of these
-   * roles.
+   * The units of replicated state that store a rule's state (see `SinkRole`). If the rule runs on few nodes, other
+   * nodes hold replicas of them.
    */
   readonly roles?: readonly SinkRole[] | undefined;
   /** Set if the sink's events may be stored in a backlog, and acknowledged, while the sink is stuck. */
@@ -262,8 +265,8 @@ export interface SinkDirectory {
   /** All registered sinks, by id. */
   readonly listed: ReadonlyMap<string, Sink>;
   /**
-   * Returns the roles of all versions of a sink on nodes with replication. The newest definition of each role wins.
-   * Returns `undefined` if there is no such node.
+   * Returns the roles of a sink. Its nodes can run different versions of it, so this merges the entries of all nodes
+   * with replication, and the newest definition of each role wins. Returns `undefined` if there is no such node.
    */
   rolesOf(id: string): readonly SinkRole[] | undefined;
   /** Returns the nodes with replication that run a bridge or rule, including offline ones. */
@@ -286,8 +289,9 @@ export interface SinkClaim extends Sink {
    * Accepts an event for a bridge or rule; streams do not set it. Resolves when the event would survive the loss of
    * this node.
    *
-   * The errors `invalid-value`, `invalid-topic` and `too-large` are permanent. `overloaded` can start a backlog, unless
-   * its details have `isBackpressure`, which means that the event waits for a full queue that rejects new entries.
+   * The errors `invalid-value`, `invalid-topic` and `too-large` are permanent. The error `overloaded` can start a
+   * backlog for the sink, unless its details have `isBackpressure`. That flag means that the event waits for a full
+   * queue which is set to reject new entries, so the sender is meant to slow down.
    *
    * `isOwn` is true if this node generated the id and has not sent the event anywhere before, so no duplicate can
    * follow a success.

@@ -13,10 +13,12 @@ import type { UnacceptedEvents } from './sinks-contract.js';
 
 export interface BacklogsDeps {
   readonly registry: () => Pick<Registry, 'commit'>;
+  /** This node's cached list of sinks and of their backlog states. It may be stale unless `isFresh`. */
   readonly list: SinkList;
   readonly streams: BacklogStreams;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Raises the health warnings of this node. */
   readonly concerns: NodeHealth;
   /**
    * Resolves when no other node can still acknowledge reports by an older list of sinks, which includes the backlog
@@ -30,6 +32,7 @@ export interface BacklogsDeps {
   readonly isKnownToAll: () => boolean;
   /** Delivers events to the nodes of a sink, and resolves with those that were not accepted. Never rejects. */
   readonly deliver: (id: string, events: readonly BacklogEvent[]) => Promise<UnacceptedEvents>;
+  /** Describes why a sink accepts no events, or returns `undefined` if no node runs it. */
   readonly explain: (id: string) => StuckDiagnosis | undefined;
 }
 
@@ -52,6 +55,7 @@ interface Drain {
    * have appended their queued events.
    */
   closesFromMs: number;
+  /** True while the loop of rounds runs, so that a tick does not start a second one. */
   isRunning: boolean;
   clearWarning?: () => void;
 }
@@ -63,11 +67,12 @@ interface Drain {
 const roundMs = 1000;
 /** Minimum time that a new backlog stays open, so that the nodes can append their queued events. */
 const openMinMs = 2000;
-/** Delay between two attempts to open a backlog. A stuck queue requests one on every tick. */
+/** Delay between two attempts to open a backlog. The queue of a stuck sink calls `open` much more often. */
 const openRetryMs = 1000;
 /**
- * The initial batch size, also used while the sink is stuck. A rule forwards this many events in one call to a slot (a
- * subset of the keys of its state), so they stay in order even if it rejects some.
+ * The initial batch size, also used while the sink is stuck. A rule's state is divided by key into *slots*, and the
+ * rule forwards up to this many events to a slot in one call. The events of such a batch therefore stay in order even
+ * if the rule rejects some.
  */
 const batchEventsMin = 250;
 /**
@@ -114,6 +119,7 @@ export class Backlogs {
     if (this.#opening.has(id) || (list.backlogs.has(id) && streams.has(stream))) return;
     const entries = Array.from(list.entriesOf(id), ([, entry]) => entry);
     if (entries.length === 0 || !entries.every(({ takesBacklog }) => takesBacklog === true) || !isKnownToAll()) return;
+    // The stream must exist before the key tells other nodes to use it. Logs call a sink a `taker`.
     this.#opening.add(id);
     void streams
       .define(stream)
@@ -200,6 +206,7 @@ export class Backlogs {
     // The stream was removed. If the sink still exists, create an empty stream, whose leader then closes the backlog
     // normally.
     if (!streams.has(stream)) {
+      // `newest` has the latest registry entry of each existing sink.
       if (list.newest.has(id)) return this.open(id);
       return this.#write(id, undefined, list.revisionOf(backlogPath(id)));
     }
@@ -227,6 +234,7 @@ export class Backlogs {
     const { list, streams, clock, announce } = this.#deps;
     const [state, revision] = [list.backlogs.get(id), list.revisionOf(backlogPath(id))];
     if (state === undefined || !this.#isCurrent(id, drain)) return false;
+    // In the states `opening` and `closing`, first wait until all nodes hold their events back.
     if (!this.#isOpen(id)) await announce();
     if (state === 'opening') drain.closesFromMs = clock.now() + openMinMs;
     const end = state === 'opening' ? 'stuck' : await this.#drainSome(id, drain);
@@ -260,6 +268,7 @@ export class Backlogs {
       }
       if (left.size > 0) continue;
       await batch.acknowledge();
+      // `isLast` of a retried batch is out of date, because events may have been appended since it was read.
       if (isNew && batch.isLast) return 'caught-up';
       if (isNew) drain.eventsMax = Math.min(2 * drain.eventsMax, batchEventsMax);
     }
@@ -273,6 +282,7 @@ export class Backlogs {
   #warn(id: string, drain: Drain, isFull: boolean): void {
     const { concerns, explain } = this.#deps;
     const [stream, silence] = [sinkIdToBacklog(id), explain(id)];
+    // `isAway` means that the nodes of the sink are offline, rather than running but stuck.
     const cause = silence === undefined ? 'no node runs it' : silence.isAway ? silence.cause : drain.cause;
     const effect = isFull ? 'It is full, so new reports are not acknowledged.' : 'New reports are acknowledged.';
     const pause = id.startsWith('rule ') ? ' Do not pause it, because that drops them.' : '';
@@ -299,9 +309,10 @@ export class Backlogs {
     const path = backlogPath(id);
     const conditions = [{ path, revision }];
     if (revision === 0) {
-      // This commit also writes the salt, which must not be written to a recreated registry. The backlog's key is
-      // missing there too, so also require an unchanged entry of the sink. A condition on the root key would work as
-      // well, but then only one of many backlogs could change at a time.
+      // This commit also writes the salt, and must not write the old one to a registry that was recreated meanwhile.
+      // The condition that the backlog's key is absent would hold there too, so also require that a registry entry of
+      // the sink is unchanged. A condition on the root key would work as well, but then only one of many backlogs could
+      // change at a time.
       const [entry] = list.entriesOf(id);
       if (entry === undefined) return;
       conditions.push({ path: entry[0], revision: list.revisionOf(entry[0]) });
@@ -313,6 +324,7 @@ export class Backlogs {
         { type: 'put', path: sinksRoot, value: salt },
       ],
     });
+    // Refresh the cached list, so that the caller sees this write.
     await list.check();
   }
 }

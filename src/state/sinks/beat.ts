@@ -1,3 +1,8 @@
+/**
+ * Group commit for device reports: under load, `Beat` holds reports until the next tick of a short interval (a *beat*),
+ * and then releases them together. The decisions that are cited by number are in docs/decisions.
+ */
+
 import { after, type Clock, setSharedTimer } from '../../base/clock.js';
 
 /**
@@ -13,8 +18,9 @@ export const beatMsMax: number = 16 * beatMs;
 /** A batch of this size is flushed at the end of the event loop turn, without waiting for the beat (decision 72). */
 const eventsMax = 128;
 /**
- * Period by which _open_ events, those without an outcome yet, are grouped. After one to two periods, an open event no
- * longer starts a beat. Otherwise one stuck sink would delay every lone report (decision 72).
+ * Events without an outcome yet (_open_ events) are counted by the period in which they began, and only those of the
+ * current and the previous period turn batching on. Otherwise an event that waits for a stuck sink would keep batching
+ * on, and delay every lone report (decision 72).
  */
 const periodMs = 100;
 /** Weight of the latest batch in the moving average of busy time. */
@@ -60,6 +66,7 @@ class OpenEvents {
 export class Beat {
   readonly #clock: Clock;
   readonly #runs = new Set<() => void>();
+  /** True while a beat is scheduled, so that new events are held for it. */
   #isOn = false;
   /**
    * Moving average of the busy time from a flush to the first outcome of its batch. Later outcomes are ignored, because
@@ -102,6 +109,7 @@ export class Beat {
     this.#runs.add(run);
   };
 
+  /** Called for the first event of an event loop turn. Turns batching on if a recent event still has no outcome. */
   #beginTurn(): void {
     const now = this.#clock.now();
     this.#clock.afterTurn(this.#endTurn);
@@ -148,6 +156,9 @@ export class Beat {
     for (const run of runs) run();
   }
 
+  /**
+   * Samples the busy time until the batch's first outcome. Later events get a new period, so that theirs do not count.
+   */
   #timeBatch(): void {
     const clock = this.#clock;
     const beforeMs = clock.busyMs?.() ?? 0;

@@ -18,9 +18,9 @@ export class EventIds {
   }
 
   /**
-   * Returns the id of an event. Without a `given` id, it uses a counter. A given id is hashed with `salt`, a random
-   * string of the cluster, because bridges pass ids to external servers, where the ids of two clusters with equal
-   * device names would collide.
+   * Returns the id of an event. Without a `given` id, it uses a counter. Otherwise it hashes that id with `salt`, a
+   * random string of the cluster. Bridges pass ids to external servers, where the unsalted ids of two clusters with
+   * equal device names would collide.
    */
   create(topic: string, given: string | undefined, salt = ''): string {
     if (given === undefined) return this.#prefix + (this.#count += 1).toString(36);

@@ -3,7 +3,9 @@ import { atGrid } from '../../base/time/grid.js';
 import type { SenderPace } from './api.js';
 import { beatMs } from './beat.js';
 
-// In this file, the _limit_ is the node option `lingerMax`. Decision 147 measures the constants below together.
+// Delays (*lingers*) the reports of senders that do not wait for their acknowledgements, to batch them; see `Linger`.
+// In this file, the _limit_ is the longest allowed delay, which is the node option `lingerMax`. A report has its
+// _outcome_ when it is stored or has failed. The constants were tuned together (docs/decisions, 0147).
 
 /**
  * A sender may linger after it has been silent for this many times the limit. Lingering therefore never adds more than
@@ -109,6 +111,7 @@ export class Linger implements SenderPace {
   mayLinger(sender: string): boolean {
     const wasQuiet = this.#noteActive(sender);
     const count = this.#held.get(sender);
+    // A sender joins the batch only after a quiet period, and only if lingering is worthwhile.
     if (count === undefined && !(wasQuiet && this.#noteArrival())) return false;
     if (count === burstMax) {
       this.#interrupt();
@@ -136,7 +139,7 @@ export class Linger implements SenderPace {
     this.#scheduleFlush();
   };
 
-  /** Call it when a lingering event has its outcome. */
+  /** Call it when a lingering event has its outcome. The first call after a flush samples the cost of that batch. */
   readonly end = (): void => {
     if (this.#busyAtFlushMs === undefined) return;
     const busyMs = Math.min((this.#clock.busyMs?.() ?? 0) - this.#busyAtFlushMs, this.#limitMs * costSampleShareMax);
@@ -168,6 +171,7 @@ export class Linger implements SenderPace {
 
   readonly #scheduleLive = (run: () => void): void => {
     this.#liveRuns.add(run);
+    // `atGrid` fires at the next multiple of the interval on the wall clock, which is the same moment on all nodes.
     this.#cancelLive ??= atGrid(this.#clock, beatMs, this.flushLive);
   };
 

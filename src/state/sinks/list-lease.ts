@@ -39,8 +39,8 @@ type LeaseState =
   | { readonly kind: 'outage'; readonly clearWarning: () => void };
 
 /**
- * Interval between renewals of a valid lease. It is a fifth of `leaseMs` (decision 47), so a few renewals may fail. An
- * expired lease is retried on every tick.
+ * Interval between renewals of a valid lease. It is a fifth of the lease's duration, `leaseMs`, so a few renewals may
+ * fail. An expired lease is retried on every tick.
  */
 const renewPeriodMs = 1000;
 /**
@@ -90,6 +90,7 @@ export class ListLease {
     return this.#deps.host.environment.clock.now() >= this.#fullReadAtMs;
   }
 
+  /** Delays the outcome of a report that was published during an expired lease, until the lease is renewed. */
   awaitRenewal(report: UncheckedReport): void {
     this.#unchecked.push(report);
   }
@@ -109,8 +110,8 @@ export class ListLease {
     const { host, list, onRenewed } = this.#deps;
     const { clock, logger } = host.environment;
     if (list.isFresh && clock.now() < this.#renewAtMs) return;
-    // Align the reads of all nodes in time, so that they reach the registry together and one round of its voters
-    // confirms them all.
+    // Renew at multiples of the period on the wall clock. The reads of all nodes then reach the registry together, and
+    // one quorum round confirms them all.
     this.#renewAtMs = nextOnGrid(clock, renewPeriodMs);
     if (isFullRead) this.#fullReadAtMs = nextOnGrid(clock, fullReadPeriodMs);
     (isFullRead ? list.read() : list.check()).then(onRenewed, (error: unknown) =>
@@ -156,6 +157,7 @@ export class ListLease {
     }
   }
 
+  /** Returns an error if the renewed list has a sink for the topic that the report was not sent to. */
   #findMissed({ topic, known }: UncheckedReport): ClusterError | undefined {
     const { sinks } = this.#deps.list.find(topic);
     if (sinks === known.sinks) return undefined;

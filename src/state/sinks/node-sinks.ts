@@ -103,8 +103,8 @@ type Phase = { readonly kind: 'created' } | { readonly kind: 'running' | 'stoppe
  */
 const tickMs = 250;
 /**
- * How long nodes have to stop a sink whose resource was deleted. After that, an entry with the same name counts as a
- * new sink that a program has started.
+ * How long the deletion of a sink's resource is remembered, which gives all nodes time to stop the sink. After that, an
+ * entry with the same name counts as a new sink, which a program has started through the API.
  */
 const deletionMemoryMs = 600_000;
 
@@ -127,14 +127,16 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #changes = new Listeners<string | undefined>();
   readonly #cleanups: Unlisten[] = [];
   #phase: Phase = { kind: 'created' };
+  /** The streams and backlogs of the cluster. `undefined` until the feature `streams` calls `serveStreams`. */
   #streamAccess: StreamAccess | undefined;
   /** The list of sinks on disk. `undefined` on a node without a data directory. */
   #store: SinkListStore | undefined;
-  /** Clears the warning about awaited sinks. */
+  /** Clears the warning about _awaited_ sinks: those of a lost registry that have not been started again. */
   #clearAwaitedWarning: (() => void) | undefined;
 
   constructor(host: FeatureHost) {
     const { clock, logger, secrets } = host.environment;
+    // A salt is a random string that identifies a registry. Event ids use one to identify this start of the node.
     const newSalt = (): string => bytesToHex(secrets.randomBytes(8), 0, 8);
     const deps = { registry: (): Registry => host.api(registry), clock, logger };
     const isReplicated = replicationOptionOf(host) !== undefined;
@@ -211,6 +213,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
         ),
       );
     });
+    // A node without replication starts to register its sinks only now.
     this.#own.wake();
     this.#tick();
   }
@@ -309,6 +312,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   hasBacklog(id: string): boolean | undefined {
+    // With a stale list, the absence of a backlog is uncertain, which gives `undefined`.
     return this.#list.backlogs.has(id) || (!this.#isReplicated || this.#list.isFresh ? false : undefined);
   }
 
@@ -320,6 +324,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
 
   async remove(kind: SinkKind, name: string): Promise<void> {
     const id = sinkId({ kind, name });
+    // `true` deletes the entries of all nodes, not only that of this one.
     await this.#own.end(id, true);
     // A deleted bridge retains its backlog, like its queue. A deleted rule retains it only during the grace period in
     // which the rule can be restored.
@@ -368,7 +373,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   #tick(): void {
     this.#lease.tick();
     const isFullRead = this.#lease.isFullReadDue;
-    // The search for orphaned backlogs is a repair too, so it shares the interval of the full read.
+    // Now and then the whole list is read, in case the watch has missed a change. The search for backlog streams
+    // without a registry key is just as rarely needed, so it uses the same interval.
     this.#streamAccess?.backlogs.tick(isFullRead);
     this.#lease.renewIfDue(isFullRead);
   }
@@ -379,6 +385,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const { clock, logger } = environment;
     this.#store = new SinkListStore({ store: storage.state, clock, logger, known: () => this.#list.known });
     const known = this.#store.load();
+    // Wait for the saved sinks until the registry turns out to be the one that they came from.
     if (known !== undefined) this.#list.holdEarlier(known);
   }
 
@@ -392,8 +399,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   /**
-   * Updates the warning about awaited sinks. After the loss of a registry, reports wait for its sinks until these are
-   * started again. If `awaitedRoot` does not exist, there are none, which saves the scan.
+   * Updates the warning about awaited sinks: those that a lost registry listed. Reports wait for them until they are
+   * started again. If the key `awaitedRoot` does not exist, there are none, which saves the scan.
    */
   #updateAwaitedWarning(): void {
     const list = this.#list;
@@ -407,8 +414,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
    * rule's deletion registers it once more, and other nodes then start to replicate its state again. The second
    * notification makes them drop those replicas.
    *
-   * It is skipped if one of the rule's nodes is not a member. The entry was then removed because that node was declared
-   * lost, and the replicas may be all that is left of a program's rule with the same name.
+   * The notification is skipped if one of the rule's nodes is not a member. The entry was then removed only because
+   * that node was declared lost. A program on it may have run its own rule with the same name, and the replicas would
+   * be the last copy of that rule's state.
    */
   #repeatDeletions(): void {
     const nowMs = this.#host.environment.clock.now();

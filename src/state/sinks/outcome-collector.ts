@@ -39,6 +39,7 @@ export class OutcomeCollector {
     this.#outstanding += 1;
   }
 
+  /** Reports one outstanding result, with its error if it failed. The last one resolves `outcome`. */
   readonly done = (error?: ClusterError): void => {
     if (error !== undefined) this.#fail(isBadMessage(error) ? 'refused' : 'retry', error);
     this.#outstanding -= 1;
@@ -53,11 +54,13 @@ export class OutcomeCollector {
    */
   published(sent: Receipt | ConfirmReport, isHandled: boolean): void {
     const missing = 'missing' in sent ? sent.missing : [];
+    // The bus counts its receivers as local subscribers, other nodes, and subscription groups.
     this.reached += sent.local + sent.nodes + sent.groups;
     this.#missing = missing.length + sent.dropped;
     if (isHandled && (sent.dropped > 0 || missing.some(({ why }) => why !== 'handler-failed'))) {
       this.#fail('retry', new ClusterError('unavailable', 'a subscriber is unreachable, or its queue is full'));
     } else if (isHandled && missing[0] !== undefined) {
+      // `isFinal` means that the handler has rejected the event as one that it can never process.
       const code = missing.every((one) => one.isFinal) ? 'invalid-value' : 'handler-failed';
       this.#fail('refused', new ClusterError(code, `a handler on node ${missing[0].node} has failed`));
     }

@@ -24,6 +24,7 @@ export interface OwnSinksDeps {
   /** True if this node runs without replication. It then writes nothing until `wake` is called. */
   readonly isPlain: boolean;
   readonly registry: () => Pick<Registry, 'commit' | 'list'>;
+  /** This node's cache of the registry's list of sinks. Its `earlier` holds the sinks of a lost registry. */
   readonly list: SinkList;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -67,7 +68,7 @@ interface OwnSink {
 interface PendingRemoval {
   /** If true, the entries of all nodes are deleted, and otherwise only that of this node. */
   readonly isEverywhere: boolean;
-  /** Set if the sink was removed deliberately, so that its awaited entry is deleted too. */
+  /** Set if the sink was removed deliberately, so that its awaited entry (see `OwnSinks`) is deleted too. */
   readonly isWanted?: true;
   /** The entries stay until this time, on the monotonic clock. 0 means that they are deleted in the next round. */
   readonly dueMs: number;
@@ -143,6 +144,7 @@ export class OwnSinks {
     return this.#own.get(id)?.claim;
   }
 
+  /** Registers a sink that starts on this node, and returns the handle with which it stops. */
   claim(claim: SinkClaim): Claim {
     const id = sinkId(claim);
     const { self: node, isPlain } = this.#deps;
@@ -152,10 +154,12 @@ export class OwnSinks {
     if (!this.#isDormant) this.#unwritten.add(own);
     this.#removals.delete(id);
     const synced = this.#requestSync();
+    // Returns false if a later claim of the same sink has replaced this one.
     const release = (): boolean => this.#own.get(id) === own && this.#own.delete(id);
     return {
       known: () => this.#waitForSync(synced),
       release: () => {
+        // Removing the entry of a forgotten sink replaces it with an awaited one.
         if (release() && this.forgotten.has(id)) this.#removals.set(id, { isEverywhere: false, dueMs: 0 });
       },
       handOver: () => {
@@ -228,6 +232,7 @@ export class OwnSinks {
     const { list, clock } = this.#deps;
     const claims = [...this.#unwritten];
     const dueRemovals = [...this.#removals].filter(([, { dueMs }]) => dueMs <= clock.now());
+    // Bring the cached list up to date before comparing with it.
     await list.check();
     const isCarried = list.earlier !== undefined && (await this.#carryOver(list.earlier));
     const removed = this.#isRepairDue ? this.#findRemovedStreams() : [];
@@ -257,16 +262,19 @@ export class OwnSinks {
     const path = nameToPath(earlierRoot, earlier.salt);
     const { entries: marks } = await registry().list(earlierRoot);
     const mark = marks.find((one) => one.path === path);
+    // Without a marker the number is `NaN`, which also requires the carry-over.
     const isDue = !(Number(mark?.value) >= earlier.revision);
     await list.read();
     const missing = [...earlier.sinks].filter(([id]) => [...list.entriesOf(id)].length === 0);
     this.#abandoned = new Set(isDue ? [] : missing.map(([id]) => id));
     if (isDue) {
       const writes = missing.map(([, entry]) => toPut(entry));
-      // A node with an older list has carried over sinks that were deleted later. If there is a second marker, they may
-      // belong to another registry, and must stay.
+      // An existing marker means that a node with an older list has carried over first, possibly including sinks that
+      // were deleted later. Delete those. But if there is a second marker, such entries may come from another lost
+      // registry, and must stay.
       if (mark !== undefined && marks.length === 1) writes.push(...this.#findDeleted(earlier));
       writes.push({ type: 'put', path, value: String(earlier.revision) });
+      // If another node has changed the marker meanwhile, start over.
       if (!(await this.#commit(writes, [{ path, revision: mark?.revision ?? 0 }]))) return this.#carryOver(earlier);
       await list.check();
     }
@@ -274,6 +282,7 @@ export class OwnSinks {
     return isDue;
   }
 
+  /** Returns deletions for the awaited entries that are not among the given sinks of the earlier registry. */
   #findDeleted({ sinks }: KnownSinks): readonly RegistryWrite[] {
     return [...this.#deps.list.entries].flatMap(([path, entry]) =>
       entry.isAwaited === true && !sinks.has(sinkId(entry)) ? { type: 'delete' as const, path } : [],
@@ -298,6 +307,7 @@ export class OwnSinks {
       const { committed } = await registry().commit({ conditions, writes: [...batch, root] });
       if (committed) start += writesMax;
       else if (salt !== undefined) return false;
+      // This commit tried to set the salt. Read which one has won, and repeat the batch if it was another node's.
       if (salt !== undefined) continue;
       await list.check();
       if (list.salt === undefined) throw new ClusterError('unavailable', 'the list of sinks was deleted meanwhile');
@@ -313,6 +323,10 @@ export class OwnSinks {
       .map(([path]) => ({ path, revision: list.revisionOf(path) }));
   }
 
+  /**
+   * Compares the whole list with this node's sinks, and returns the writes that reconcile them. Also tracks since when
+   * each entry of this node has been unclaimed.
+   */
   #findAllWrites(): readonly RegistryWrite[] {
     const { list, clock, self } = this.#deps;
     if (!list.isLoaded) return [];
@@ -324,6 +338,7 @@ export class OwnSinks {
     return this.#findWrites(this.#own.values(), others);
   }
 
+  /** Returns the writes that add the entries of `claims` where needed, and delete the obsolete ones among `listed`. */
   #findWrites(claims: Iterable<OwnSink>, listed: Iterable<[string, SinkEntry]>): readonly RegistryWrite[] {
     const puts = [...claims].filter((own) => this.#needsWrite(own)).map(({ entry }) => toPut(entry));
     const obsolete = [...listed].filter(([path, entry]) => !this.#isOwn(path, entry) && this.#isObsolete(path, entry));
@@ -335,6 +350,7 @@ export class OwnSinks {
     return [...puts, ...obsolete.flatMap(([path]) => (written.has(path) ? [] : { type: 'delete' as const, path }))];
   }
 
+  /** Whether a sink that stops here leaves an awaited entry: its resource was lost, and nobody removed the sink. */
   #mustAwait(id: string): boolean {
     return this.forgotten.has(id) && !this.#abandoned.has(id) && this.#removals.get(id)?.isWanted !== true;
   }
@@ -378,13 +394,14 @@ export class OwnSinks {
     const id = sinkId(entry);
     if (this.#own.get(id) !== own) return false;
     if (!entries.has(path)) return !this.lostNodes.has(entry.node ?? '');
-    // Another stream with this name may have replaced the entry, and has yielded since or will do so.
+    // Another stream with this name may have replaced the entry. Wait `replacedMaxMs` for one of the two to give way.
     const isReplaced = entry.streamId !== undefined && entries.get(path)?.streamId !== entry.streamId;
     const nowMs = this.#deps.clock.now();
     own.replacedSinceMs = isReplaced ? (own.replacedSinceMs ?? nowMs) : undefined;
     if (nowMs - (own.replacedSinceMs ?? nowMs) >= replacedMaxMs) return true;
     const isSame = (other: SinkEntry | undefined): boolean =>
       other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
+    // Skip the write only if both this node's entry and the sink's newest entry, which all nodes use, already match.
     return this.#unwritten.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));
   }
 }

@@ -46,7 +46,10 @@ export function findBacklogId(path: string): string | undefined {
   return path.startsWith(backlogsRoot) ? path.slice(backlogsRoot.length).replace('/', ' ') : undefined;
 }
 
-/** Parses the state of a backlog. An unknown value counts as `opening`, from which the backlog's leader can recover. */
+/**
+ * Parses the state of a backlog. An unknown value counts as `opening`, which is safe: nodes hold their events back
+ * until the leader of the backlog's stream writes a valid state.
+ */
 export function textToBacklogState(text: string): BacklogState {
   return text === 'open' || text === 'full' || text === 'closing' ? text : 'opening';
 }
@@ -122,6 +125,7 @@ export function entryToText(entry: SinkEntry): string {
 export function textToEntry(text: string): SinkEntry {
   const entry: unknown = JSON.parse(text);
   if (!isEntry(entry)) throw new TypeError('it is no stream, bridge or rule with patterns');
+  // `measurePattern` throws for an invalid pattern.
   for (const pattern of entry.patterns) measurePattern(pattern);
   return entry;
 }

@@ -14,6 +14,7 @@ export interface TopicSinks extends Bypassed {
 
 /** The partitions of one stream that have the same patterns. They are one value of the trie, so a topic costs one match and one hash. */
 interface PartitionSinks {
+  /** Any one of the partitions. They all map a topic to a partition index in the same way. */
   readonly key: Partition;
   readonly byIndex: Map<number, SinkEntry>;
 }
@@ -46,6 +47,7 @@ export class SinkIndex {
     const sinks = this.#partitioned.get(partitionGroupKey(entry)) ?? { key: partition, byIndex: new Map() };
     this.#partitioned.set(partitionGroupKey(entry), sinks);
     sinks.byIndex.set(partition.index, entry);
+    // The trie caches its matches, and does not notice that one of its values has changed.
     this.#trie.invalidate();
     return sinks;
   }
@@ -61,6 +63,7 @@ export class SinkIndex {
   }
 }
 
+/** Returns a key that is equal for the partitions that share one `PartitionSinks`. */
 function partitionGroupKey({ partition, patterns }: SinkEntry): string {
   return JSON.stringify([partition?.group, partition?.count, partition?.keyLevels, partition?.keyAfter, patterns]);
 }
@@ -69,6 +72,7 @@ function patternsOf({ patterns }: SinkEntry): readonly TopicPattern[] {
   return patterns.flatMap((text) => parsePattern(text));
 }
 
+/** Converts the trie values that match a topic. Rules and bridges subscribe as a bus `group`, and streams do not. */
 function toTopicSinks(values: readonly (SinkEntry | PartitionSinks)[], topic = ''): TopicSinks {
   const sinks: SinkEntry[] = [];
   for (const value of values) {

@@ -11,6 +11,7 @@ export interface SinkListStoreDeps {
   readonly store: StateStore;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Returns the current list, or `undefined` if there is nothing to save yet. */
   readonly known: () => KnownSinks | undefined;
 }
 
@@ -93,6 +94,7 @@ export class SinkListStore {
    * is never ahead of the entries.
    */
   #write({ salt, revision, sinks }: KnownSinks): boolean {
+    // An exempt table accepts writes even when the store is full.
     const table = createExemptTable(this.#deps.store, tableName);
     const gone = Array.from(table.entries(), ([key]) => key).filter((key) => key !== registryKey && !sinks.has(key));
     let isChanged = gone.length > 0;
@@ -102,6 +104,7 @@ export class SinkListStore {
       table.put(key, textToBytes(text));
       isChanged = true;
     };
+    // Save only what a placeholder entry needs, which omits the nodes that run the sink.
     for (const [id, entry] of sinks) put(id, entryToText(toAwaited(entry)));
     for (const key of gone) table.delete(key);
     put(registryKey, JSON.stringify({ salt, revision }));

@@ -27,6 +27,7 @@ export const leaseMs = 5000;
 /** How long to wait for the watch to deliver a known change, before reading all entries instead. */
 const catchUpMs = 250;
 
+/** Stands for a root key that does not exist. */
 const noRoot = { revision: 0, value: undefined };
 
 /** A snapshot of the sinks of one registry. */
@@ -121,6 +122,7 @@ export class SinkList {
 
   /** The snapshot to persist across a restart. */
   get known(): KnownSinks | undefined {
+    // Until an earlier registry is carried over, save its salt and revision, so that a restart still carries it over.
     const { salt, revision = this.#revisions.get(sinksRoot) ?? 0 } = this.#earlier ?? { salt: this.salt };
     return salt === undefined ? undefined : { salt, revision, sinks: this.#newest };
   }
@@ -140,7 +142,7 @@ export class SinkList {
    */
   holdEarlier(known: KnownSinks): void {
     const sinks = new Map(Array.from(known.sinks, ([id, entry]) => [id, toAwaited(entry)]));
-    // An empty list matters too: it shows that the sinks carried over by a node with an older list were deleted.
+    // Hold even an empty list. If a node with an older list has carried over sinks, it proves that they were deleted.
     this.#earlier = { ...known, sinks };
     for (const id of sinks.keys()) this.#updateNewest(id);
   }
@@ -185,8 +187,8 @@ export class SinkList {
   find(topic: string): TopicSinks {
     const match = this.#index.find(topic);
     if (!isNoteTopic(topic)) return match;
-    // These internal topics carry commands and alarms to a history. As on the bus, a catch-all pattern does not match
-    // them.
+    // *Note topics* are internal, and carry commands and alarms to a history. As on the bus, only a pattern that names
+    // them explicitly matches, and a catch-all pattern does not.
     return { ...match, sinks: match.sinks.filter(({ patterns }) => patterns.some((text) => namesNotes(text))) };
   }
 
@@ -203,8 +205,8 @@ export class SinkList {
     const untilMs = clock.now() + catchUpMs;
     for (;;) {
       const known = this.#revisions.get(sinksRoot) ?? 0;
-      // The list may be ahead of the response if the watch has delivered a change meanwhile. If it was already ahead
-      // before, it belongs to an earlier registry.
+      // The cache may be ahead of the response if the watch has delivered a change meanwhile. If it is ahead without
+      // such a change, the cache belongs to an earlier registry, and is read again.
       if (known === expected || (known > expected && this.#updateCount > updateCount)) {
         return this.#renew(requestedAtMs);
       }
@@ -250,6 +252,9 @@ export class SinkList {
       });
   }
 
+  /**
+   * Returns the changes that turn the cache into this listing: the deletions, and then the puts from oldest to newest.
+   */
   #findChanges({ entries }: RegistryListing): RegistryChange[] {
     const listed = new Set(entries.map(({ path }) => path));
     // A new registry counts its revisions from the start, so an equal revision no longer means an equal value.
@@ -328,6 +333,7 @@ export class SinkList {
   #updateNewest(id: string): void {
     const before = this.#newest.get(id);
     const entries = Array.from(this.entriesOf(id), ([, entry]) => entry);
+    // Prefer the entry of a running sink to an awaited one, and either of them to that of the earlier registry.
     const newest = entries.findLast(({ isAwaited }) => !isAwaited) ?? entries.at(-1) ?? this.#earlier?.sinks.get(id);
     if (newest === before) return;
     this.changeCount += 1;

@@ -94,6 +94,10 @@ export class SinkPublisher {
     return this.#reportBeat.isOn || this.#outputBeat.isOn;
   }
 
+  /**
+   * Returns false only if the topic certainly has no sink. A stale list, or a bus hook that rewrites topics, makes that
+   * uncertain.
+   */
   isNeeded(topic: string, memo?: TopicMemo): boolean {
     const { host, list } = this.#deps;
     if (!list.isFresh || host.clusterParts.bus.bypass.mayChangeTopics) return true;
@@ -113,6 +117,7 @@ export class SinkPublisher {
     if (needsRenewal && lease.refusesReports) {
       return Promise.resolve({ kind: 'retry', error: createUnknownSinksError() });
     }
+    // The level `handled` waits for the handlers of ordinary subscribers, so it needs a timeout too.
     const options = given.level === 'handled' ? { timeoutMs, ...given } : given;
     const untilMs = host.environment.clock.now() + waitMs;
     const collector = new OutcomeCollector();
@@ -149,7 +154,7 @@ export class SinkPublisher {
     try {
       this.#publish(output, false);
     } catch (error) {
-      // The event may have joined a beat already, which counts it as open until it has an outcome.
+      // The event may have joined a beat already, which stays on while any of its events has no outcome.
       collector.thrown(error);
       throw error;
     }
@@ -161,6 +166,7 @@ export class SinkPublisher {
     this.#earlyOutputs.resolve();
   }
 
+  /** Runs a function together with the next batch of reports, so that its writes share that batch. */
   withReports(run: () => void, lingers = false): void {
     if (lingers && this.linger.isOn) this.linger.later(run);
     else if (this.#reportBeat.isOn) this.#reportBeat.later(run);
@@ -173,6 +179,7 @@ export class SinkPublisher {
    */
   #findOnlySinks(topic: string, memo: TopicMemo): readonly SinkEntry[] | undefined {
     const { host, list } = this.#deps;
+    // `bypass` is the bus's interface for receivers that get their events directly. `audience` tracks its subscribers.
     const { audience } = host.clusterParts.bus.bypass;
     // Both numbers only grow, so their sum changes whenever one of them does.
     const revision = audience.revision + list.changeCount;
@@ -226,6 +233,7 @@ export class SinkPublisher {
     if (sinks.length === 0) return noFanOut;
     const tenant = findBusTenant(draft.topic);
     const { clock } = this.#deps.host.environment;
+    // Charge the deliveries to the tenant's budget of work for this event loop turn.
     if (tenant !== undefined) tenantTurnsOf(clock).count(tenant, sinks.length * acknowledgedDeliveryWeight);
     const deliveries = this.#createDeliveries(publication, draft, sinks);
     if (!deliveries.some(Boolean)) return noFanOut;
@@ -260,6 +268,7 @@ export class SinkPublisher {
     });
   }
 
+  /** Adds an event to a batch. Returns the function that defers its sending, or `undefined` to send it immediately. */
   #joinBatch({ kind, keeping }: Publication): FanOut['later'] {
     if (kind === 'lingering-report') {
       keeping.onEnd = this.linger.end;
@@ -268,8 +277,8 @@ export class SinkPublisher {
     const ownBeat = kind === 'output' ? this.#outputBeat : this.#reportBeat;
     keeping.onEnd = ownBeat.begin();
     const beat = this.#reportBeat.isOn ? this.#reportBeat : ownBeat;
-    // A queue preserves order, so sending this event also sends the reports that linger in it. Their ordinary
-    // subscribers must get them first.
+    // A sink's queue preserves order, so sending this event also sends the lingering reports ahead of it. The ordinary
+    // subscribers of those reports must get them before the sinks do, which `flushLive` ensures.
     if (beat.isOn) beat.later(this.linger.flushLive);
     else this.linger.flushLive();
     return beat.isOn ? beat.later : undefined;
@@ -283,6 +292,7 @@ export class SinkPublisher {
   #countBatched(tenant: string, deliveries: number, later: Beat['later']): void {
     const { clock } = this.#deps.host.environment;
     const turns = tenantTurnsOf(clock);
+    // `countRemote` starts counting them, and returns the function that stops it.
     later(turns.countRemote(tenant, deliveries));
     // The pause also affects latency-sensitive clients, so it must not last until the lingering reports are due.
     if (turns.isUsedUp(tenant)) clock.afterTurn(this.linger.flush);

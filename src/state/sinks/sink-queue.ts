@@ -1,3 +1,10 @@
+/**
+ * The queue of events for one *sink*: a stream, rule or bridge that must have an event before it is acknowledged.
+ *
+ * A sink belongs to the operator or to a tenant. A tenant's work runs in limited *time slices* of the event loop, and
+ * its rules share a *step quota*, a limit on the rate at which they execute.
+ */
+
 import { isBusyRefusal } from '../../base/busy-refusal.js';
 import type { CancelTimer, Clock } from '../../base/clock.js';
 import { type Live, LiveList } from '../../base/collections/live-list.js';
@@ -27,12 +34,13 @@ export class Delivery implements Live<Delivery>, StreamDelivery {
   livePrevious: Delivery | undefined = undefined;
   /** True while the event is in its queue. */
   isLive = false;
-  /** True if `Beat` or `Linger` delayed the event for a batch. */
+  /** True if the event was delayed to join a batch. */
   hasWaited = false;
   /**
    * True while the event waits for a tick to send it, because its own attempt or that of an earlier event has failed.
    */
   isUnsent = false;
+  /** Cache of the encoded value, shared by the deliveries of one event to several streams. */
   encoded: StreamDelivery['encoded'] = undefined;
 
   constructor(event: SinkEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
@@ -48,7 +56,7 @@ export interface StuckDiagnosis {
   /** The cause to show if the sink itself has returned no error. */
   readonly cause: string;
   readonly remedy: string;
-  /** True if none of the sink's nodes is a member, or if the sink is awaited after the loss of a registry. */
+  /** True if none of the sink's nodes is a member, or if a lost registry listed the sink and it has not run since. */
   readonly isAway: boolean;
   /** The nodes that run the sink or store its data. */
   readonly nodes?: readonly string[];
@@ -84,8 +92,10 @@ export interface TenantScheduling {
 
 export interface SinkQueueDeps {
   readonly id: string;
+  /** Describes why the sink accepts no events. */
   readonly explain: () => StuckDiagnosis;
   readonly clock: Clock;
+  /** Raises the health warnings of this node. */
   readonly concerns: NodeHealth;
   readonly scheduling: SinkScheduling;
   /**
@@ -141,8 +151,8 @@ const stalledRetryMs = 500;
  */
 const holdMsMax = 1000;
 /**
- * How long an event must wait before its sink may get a backlog (decision 125). A burst, or the failover from a dead
- * process, ends sooner, and the waiting reports can still meet their deadline.
+ * How long an event must wait before its sink may get a backlog. This is longer than a burst, or the failover from a
+ * dead process, and short enough for the waiting reports to still meet their deadline.
  */
 const stuckAfterMs = 5000;
 /** A sink that has accepted nothing for this long gets a warning. An ordinary failover ends sooner. */
@@ -222,7 +232,10 @@ export class SinkQueue {
   #sample: Delivery | undefined;
   /** When that measurement began. It continues if the sampled event fails and is replaced. */
   #sampleSinceMs: number | undefined;
-  /** True if the last failed attempt found no node, or an overloaded sink. */
+  /**
+   * True if the last failed attempt found no node, or an overloaded sink. Only then is a backlog requested. Deliberate
+   * backpressure from a full queue does not count.
+   */
   #isRefusing = false;
   /**
    * Number of retries that have succeeded since the last window was sent. Retries in flight do not count, or a node
@@ -287,6 +300,7 @@ export class SinkQueue {
   readonly #sendHeld = (): void => {
     for (const delivery of this.#held.splice(0)) {
       if (!delivery.isLive) continue;
+      // A failed attempt may have ended the delivery already, in which case it must not count as unsent.
       if (this.#unsentCount > 0 || !this.#send(delivery, true)) this.#setUnsent(delivery, delivery.isLive);
     }
   };
@@ -296,6 +310,7 @@ export class SinkQueue {
     delivery.isUnsent = isUnsent;
   }
 
+  /** Starts an attempt. Returns false if the event has to be sent again later. */
   #send(delivery: Delivery, isFirst: boolean): boolean {
     try {
       const resolve = (): void => this.#succeed(delivery, isFirst);
@@ -339,8 +354,8 @@ export class SinkQueue {
     this.#isRefusing = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
     if (!delivery.isLive) return false;
     this.#setUnsent(delivery, true);
-    // The tenant's rules have used up their step quota. Pause its clients, or ever more events would share that quota,
-    // until none reached all its rules in time.
+    // The tenant's rules have used up their step quota. Pause its clients: otherwise more and more events would compete
+    // for that quota, until none of them reached all its rules before the deadline.
     if (isBusyRefusal(error)) {
       const { clock, scheduling } = this.#deps;
       this.#busyAtMs = clock.now();
@@ -394,6 +409,7 @@ export class SinkQueue {
     else this.#clearStuckState();
   }
 
+  /** Requests a backlog if the sampled event has waited too long. Picks a new sample when the last one has ended. */
   #checkSample(nowMs: number): void {
     if (this.#sample?.isLive !== true) this.#sample = this.#open.newest;
     if (nowMs - (this.#sampleSinceMs ??= nowMs) >= stuckAfterMs && this.#isRefusing) this.#deps.onStuck?.();

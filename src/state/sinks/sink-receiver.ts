@@ -16,6 +16,7 @@ export interface SinkReceiverDeps {
   readonly self: string;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** The sinks that run on this node. The `take` of each is its handler. */
   readonly own: Pick<OwnSinks, 'find'>;
 }
 
@@ -89,10 +90,12 @@ export class SinkReceiver {
     }
   }
 
+  /** Passes all events of a slice to the sink, and returns those that it has not accepted within `waitMs`. */
   async #receiveSlice(id: string, events: readonly SinkEvent[], waitMs: number): Promise<UnacceptedEvents> {
     const { clock, logger } = this.#deps;
     let cause = 'it does not answer in time';
-    // The leader retries a batch whose handlers hang. Each retry would add another slice of hanging handlers.
+    // The backlog's leader retries a batch whose handlers hang. Reject it, or each retry would add more hanging
+    // handlers.
     if (this.#sinksWithOpenSlice.has(id)) return failAll(events, cause);
     const unaccepted = new Set(events.keys());
     const attempts = events.map(async (event, at) => {
@@ -101,6 +104,7 @@ export class SinkReceiver {
       } catch (thrown) {
         const error = ClusterError.from(thrown, 'internal');
         if (!isBadMessage(error)) return void (cause = withoutCode(error.message));
+        // A permanent failure counts as accepted, or the event would block the backlog forever.
         logger.warn('an event of a backlog can never be stored', { taker: id, topic: event.topic, error });
       }
       return unaccepted.delete(at);
@@ -143,15 +147,16 @@ export class SinkReceiver {
     const { own, self } = this.#deps;
     const handler = own.find(id)?.take;
     if (handler === undefined) throw new ClusterError('unavailable', `node ${self} does not run ${id} now`);
-    // Work that the handler starts must not inherit the deadline of the call that brought the event. `outsideCalls` would make three more promises.
+    // Work that the handler starts must not inherit the deadline of the call that brought the event. This synchronous
+    // variant of `outsideCalls` saves three promises for each event.
     return beginOutsideCalls(() => handler(event, isOwn));
   }
 }
 
 /** Converts an `overloaded` error to its message, which is returned as a normal response. Rethrows any other error. */
 function overloadToText(error: unknown): string {
-  // The sender must see this detail, or it would open a backlog for a queue that is configured to reject events. A
-  // string cannot carry it.
+  // `isBackpressure` means that a full queue is configured to reject events, for which the sender must not open a
+  // backlog. A string cannot carry that flag, so this error is rethrown too.
   if (readField(readField(error, 'details'), 'isBackpressure') === true) throw error;
   if (error instanceof ClusterError && error.code === 'overloaded') return withoutCode(error.message);
   throw error;

@@ -18,8 +18,8 @@ import type { SinkReceiver } from './sink-receiver.js';
 import type { UnacceptedEvents, SinksClient } from './sinks-contract.js';
 
 /**
- * Access to streams and backlogs. It exists only after the feature `streams` has started, which depends on this one.
- * Until then, their events stay queued.
+ * Access to streams and backlogs. It exists only after the feature `streams` has started, which happens after the
+ * feature `sinks`. Until then, events for streams and backlogs stay queued.
  */
 export interface StreamAccess {
   readonly streams: ServedStreams;
@@ -28,13 +28,17 @@ export interface StreamAccess {
 
 export interface SinkSenderDeps {
   readonly host: FeatureHost;
+  /** The cached list of the cluster's sinks. `newest` has the latest entry of each, by an id such as `rule hot`. */
   readonly list: SinkList;
+  /** The sinks that run on this node. */
   readonly own: Pick<OwnSinks, 'find'>;
   readonly receiver: Pick<SinkReceiver, 'receiveLocal'>;
   readonly eventIds: Pick<EventIds, 'isOwn'>;
   readonly client: () => SinksClient;
   readonly findStreamAccess: () => StreamAccess | undefined;
+  /** Whether events are currently batched at a short interval, the *beat*, because the node is under load. */
   readonly isBeatOn: () => boolean;
+  /** Describes why a sink accepts no events. */
   readonly explain: (sink: SinkEntry) => StuckDiagnosis;
 }
 
@@ -89,6 +93,7 @@ export class SinkSender {
       const { indexes, cause } = await (node === undefined
         ? failAll(batch, 'no node runs it')
         : client()
+            // On the wire, a sink is called a `taker`.
             .takeBatch({ taker: id, events: batch }, toCallOptions(node))
             .catch((error: unknown) => failAll(batch, error)));
       return { indexes: indexes.flatMap((at) => positions[at] ?? []), cause };
@@ -131,6 +136,7 @@ export class SinkSender {
     return queue;
   }
 
+  /** A tenant's queues share its limits, and run in its time slices of the event loop (`turns`). */
   #createScheduling(sink: SinkEntry): SinkScheduling {
     const tenant = findTenant(sink.name);
     if (tenant === undefined) return { kind: 'operator' };
@@ -153,6 +159,7 @@ export class SinkSender {
     const { list, findStreamAccess, isBeatOn } = this.#deps;
     const sink = list.newest.get(id);
     if (sink === undefined) return settleWith(resolved, callbacks);
+    // A group sink is a rule or bridge, whose instances on several nodes form a subscription group on the bus.
     if (isGroupSink(sink) && !list.backlogs.has(id)) return this.#sendDirectly(sink, delivery, isFirst, callbacks);
     const access = findStreamAccess();
     if (access === undefined) return false;
@@ -168,6 +175,7 @@ export class SinkSender {
     if (node === undefined) return false;
     const id = list.idOf(sink);
     const isLocal = node === host.name;
+    // No duplicate can follow if this node generated the id and sends it for the first time, only to itself.
     const isOwn = isFirst && isLocal && eventIds.isOwn(event.id);
     const tenant = findBusTenant(event.topic);
     if (tenant === undefined) {
@@ -177,8 +185,8 @@ export class SinkSender {
     // The clients of a tenant are paused while many of its attempts are in flight. Retries do not count, or one stuck
     // sink would pause them all.
     const onSettled = isFirst ? turns.countRemote(tenant, 1) : undefined;
-    // The tenant's time slice can be far off, so create the promises inside it. A promise that waited would reach V8's
-    // old generation, and drag the objects of its attempt there.
+    // The tenant's time slice may begin much later, so create the promises inside it. A promise that waited that long
+    // would be promoted to V8's old generation, and all objects of its attempt with it.
     turns.run(tenant, () => {
       turns.count(tenant, acknowledgedDeliveryWeight);
       const attempt = isLocal ? receiver.receiveLocal(id, event, isOwn) : this.#callNodeForTenant(node, id, event);
@@ -195,6 +203,7 @@ export class SinkSender {
     const { host, list, own } = this.#deps;
     const id = list.idOf(sink);
     const claim = own.find(id);
+    // A stateful rule forwards each event to the owner of its key anyway, so its local instance can take all of them.
     if (claim?.isLocalFirst === true) return host.name;
     for (let except: ReadonlySet<string> | undefined; ;) {
       const node = host.clusterParts.bus.bypass.findMember(sink.group, topic, key, except);
@@ -213,8 +222,8 @@ export class SinkSender {
 
   /**
    * Like `#callNode`, but with cheap rejections. The rules of a tenant that has used up its quota reject thousands of
-   * attempts in a burst, and the stack traces of a failed call cost ten times as much as the call. So the other node
-   * rejects with a string, and equal rejections share one error here.
+   * attempts in a burst, and the stack traces of a failed call cost ten times as much as the call. So `readsBusy` lets
+   * the other node respond with the error message as a string, and equal messages share one error here.
    */
   #callNodeForTenant(node: string, id: string, event: SinkEvent): Promise<unknown> {
     const client = this.#deps.client();

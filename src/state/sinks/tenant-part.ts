@@ -4,17 +4,18 @@ import type { TenantPart } from '../../host/tenant-part.js';
 import { nodeSinksOf } from './api/durable-publisher-of.js';
 
 /**
- * For `scalebus tenant info` and `tenant remove`: finds the entries of a tenant's streams and rules in the list of
- * sinks, which says what must have a report before it is acknowledged. Each is reported with the function that removes
- * it.
+ * For `scalebus tenant info` and `tenant remove`: finds the entries of a tenant's streams and rules in the registry's
+ * list of *sinks*, the receivers that must have a device report before it is acknowledged. Each entry is added to the
+ * search together with the function that removes it.
  */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     const sinks = nodeSinksOf(host);
     for (const { kind, name } of sinks.listed.values()) {
-      // Tenants have no bridges. A bridge that looks like a tenant's belongs to the operator: that of the history
-      // `tenant--x` is named `tenant--x.history`.
+      // Tenants cannot have bridges, so every bridge is the operator's, even if its name has a tenant's prefix. For
+      // example, a history named `tenant--x` has the bridge `tenant--x.history`.
       if (kind !== 'bridge') {
+        // `shared` reports an item that all nodes count, so that their counts are not summed.
         search.shared('entries for acknowledgements', findTenant(name), () => sinks.removeListed(kind, name));
       }
     }

@@ -33,15 +33,20 @@ export interface Streams {
     name: string,
     definition?: StreamSettings,
     options?: {
-      /** Rejects with `incompatible` if the stream has another definition. Other `copies` and `strict` change it, as in `update`. @defaultValue false */
+      /**
+       * Rejects with `incompatible` if the stream has another definition. Differing `copies` and `strict` are not an
+       * error, but change the stream, as in `update`. @defaultValue false
+       */
       readonly exact?: boolean;
     },
   ): Promise<EventStream>;
   /**
    * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a
-   * restart of its leader. Rejects with `not-found`. `copies` and `strict` keep their values if they are omitted, and
-   * cannot change while a node has an earlier release (`incompatible`). So do `partitions` and `keyLevels`, which can
-   * never change (`invalid-options`).
+   * restart of its leader. Rejects with `not-found`.
+   *
+   * `copies`, `strict`, `partitions` and `keyLevels` keep their values if they are omitted. `copies` and `strict`
+   * cannot change while a node has an earlier release (`incompatible`). `partitions` and `keyLevels` can never change
+   * (`invalid-options`).
    */
   update(name: string, definition: StreamSettings): Promise<EventStream>;
   /**
@@ -134,7 +139,10 @@ export interface AppendReceipt {
 export interface ReadOptions {
   /** Where reading begins. @defaultValue 'start' */
   readonly from?: StreamStart;
-  /** Instead of `from`: resumes after this event. If a merge or a restore has given its sequence to another record, a gap `merged` comes first. */
+  /**
+   * Instead of `from`: resumes after this event. Its sequence may belong to another record by now, after a backup was
+   * restored or the sides of a network partition were merged. A gap with the reason `merged` is then reported first.
+   */
   readonly after?: Pick<StreamEvent, 'sequence' | 'timeMs'>;
   /** Only this partition, from 0. A stream with partitions needs it for `after` and for a sequence in `from`. @defaultValue all */
   readonly partition?: number;
@@ -158,7 +166,10 @@ export interface StreamEvent<T = unknown> extends BusEvent<T> {
   readonly timeMs: number;
   readonly id?: string;
   readonly key?: string;
-  /** The edge that recorded it first, when it came from one. */
+  /**
+   * The edge that first recorded the event, if it came from one. An edge is a remote site that sends its records to a
+   * central cluster, the hub.
+   */
   readonly edge?: string;
 }
 
@@ -270,13 +281,17 @@ export interface StreamInfo {
   readonly bytes?: number;
   readonly consumers?: readonly ConsumerInfo[];
   /**
-   * The state of each partition. The other fields are then sums: a sequence or a position is 1 plus the records before it in all partitions. `home` is the
-   * leader of the first partition, or of one that is not available.
+   * The state of each partition. The other fields then cover all partitions: a sequence or a position is 1 plus the
+   * number of records before it in all of them. `home` is the leader of an unavailable partition if there is one, and
+   * otherwise that of the first.
    */
   readonly partitions?: readonly StreamInfo[];
   /** At an edge: the progress of the transfer to the hub. */
   readonly upstream?: readonly UpstreamInfo[];
-  /** The sources in this cluster or at the hub that are not collected until a person acts. Not set when there is none. */
+  /**
+   * The source streams, in this cluster or at the hub, whose records this stream has stopped collecting until an
+   * operator intervenes. Not set when there is none.
+   */
   readonly stoppedSources?: readonly { readonly source: string; readonly reason: string }[];
 }
 

@@ -23,9 +23,11 @@ interface QueuedRecord {
   readonly resolve: (receipt: AppendReceipt) => void;
   readonly reject: (error: unknown) => void;
   readonly record: NewRecord;
+  /** True if the record was already delayed for a batch. See `AppendQueue.add`. */
   readonly isOnBeat: boolean;
   /**
-   * False if the writer ignores the receipt. If that holds for a whole batch, the leader may send only one (`isBrief`).
+   * False if the writer ignores the receipt. If that holds for a whole batch, it is marked `isBrief`, and the leader
+   * may respond with a single receipt.
    */
   readonly readsReceipt: boolean;
 }
@@ -122,9 +124,11 @@ export class AppendQueue {
     if (this.#store !== undefined) return undefined;
     this.#isReplicated ??= this.#parts.isReplicated(this.#stream);
     try {
+      // Only the host of a stream on this node has `appendOne`. While batches are being sent, it would overtake them.
       const host = this.#isReplicated || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
       if (host?.appendOne !== undefined) return host.appendOne(this.#stream, record);
     } catch (error) {
+      // The stream may have become replicated meanwhile. Then queue the record, so that it survives a failover.
       this.#isReplicated = this.#parts.isReplicated(this.#stream);
       if (!this.#isReplicated) throw error;
     }
@@ -143,6 +147,7 @@ export class AppendQueue {
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const batch = this.#takeBatch();
+      // `beatOf` names this node if the whole batch was sent on the beat (see `add`).
       const beatOf = batch.every(({ isOnBeat }) => isOnBeat) ? this.#parts.self : undefined;
       const isBrief = !batch.some(({ readsReceipt }) => readsReceipt);
       const records = batch.map(({ record }) => record);
@@ -166,6 +171,7 @@ export class AppendQueue {
     this.#isSending = false;
   }
 
+  /** Whether a record that fails with this error will be sent again, by the writer or by this queue. */
   readonly #isRetried = (error: unknown): boolean =>
     this.#writerRetries ? isTransient(error) : this.#isReplicated === true && isFailover(error);
 
@@ -189,6 +195,7 @@ export class AppendQueue {
     return retry(clock, plan, async () => {
       try {
         const results = await this.#call(attempts);
+        // Retry only if every record failed with a retryable error. Otherwise each record gets its own result.
         if (!results.every((result) => 'error' in result && mayRetry(clock, plan, result.error))) return results;
         const errors = results.flatMap((result) => ('error' in result ? [result.error] : []));
         for (const error of errors) onRetry(error);
@@ -199,6 +206,7 @@ export class AppendQueue {
     });
   }
 
+  /** Makes one attempt on behalf of a custom `store`. */
   async #attempt(attempts: BatchAttempts): Promise<readonly AppendResult[]> {
     this.#isReplicated = this.#parts.isReplicated(this.#stream);
     try {
@@ -257,6 +265,7 @@ export class AppendQueue {
  */
 function toOverallError({ unknown }: BatchAttempts, last: unknown): unknown {
   if (unknown === undefined) return last;
+  // `begun` marks the error as that of a call which may have had an effect.
   return isUnsent(last) ? unknown : begun(ClusterError.from(last, 'internal'));
 }
 
@@ -269,8 +278,9 @@ function isUnsent(error: unknown): boolean {
 }
 
 /**
- * Classifies an error by its code alone, because a node that is not the leader rejects from inside its handler.
- * `overloaded` is final here, because it is backpressure for the writer.
+ * Classifies an error by its code alone. A node that is not the leader rejects from inside its handler, so the error
+ * says that the call ran, although nothing was stored. `overloaded` is final here, because it is backpressure for the
+ * writer.
  */
 function classifyAppend(error: unknown): FailureClass {
   const code = readField(error, 'code');

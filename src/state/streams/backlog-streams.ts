@@ -42,6 +42,7 @@ export function createBacklogStreams(streams: BacklogHost, append: BacklogStream
     isLeader: (stream) => local?.findHosted(stream) !== undefined,
     listWaiting: () => (local?.names() ?? []).filter((name) => backlogToSinkId(name) && hasRecords(streams, name)),
     define: async (stream) => {
+      // `usualCopies` gives the node's default number of replicas, or `undefined` if it has no replication.
       if (usualCopies?.() === undefined) throw new ClusterError('unavailable', 'a backlog would have no replicas');
       // Do not redefine an existing stream, because an operator may have changed its size.
       if (streams.definitionOf(stream) !== undefined) return;
@@ -52,6 +53,7 @@ export function createBacklogStreams(streams: BacklogHost, append: BacklogStream
     isFull: (stream) => {
       const log = local?.findLog(stream);
       const bytesMax = streams.definitionOf(stream)?.retention?.bytes ?? Infinity;
+      // Half of the stream's limit is reserved for the outputs of rules.
       return log !== undefined && log.bytesFrom(log.first) >= bytesMax / 2;
     },
     read: (stream, eventsMax) => readBatch(streams, stream, eventsMax),
@@ -95,6 +97,7 @@ async function readBatch(streams: BacklogHost, stream: string, eventsMax: number
     last = sequence;
     if (events.length >= eventsMax || bytes >= eventsMax * eventBytes) return { events, acknowledge, isLast: false };
   }
+  // Also acknowledge a gap at the end, or the backlog would never become empty.
   last = Math.max(last, ...gaps.map(({ to }) => to - 1));
   return { events, acknowledge, isLast: true };
 }

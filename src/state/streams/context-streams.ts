@@ -9,6 +9,7 @@ import type { EventStream, Streams } from './api.js';
  * which stores headers unchanged.
  */
 export function toProgramStreams(host: FeatureHost, streams: Streams): Streams {
+  // `keep` creates the wrapper once for each node.
   return host.keep('streams of the program', (): Streams => {
     const { contexts } = host.clusterParts;
     const setMeta: typeof withoutMeta = contexts === undefined ? withoutMeta : (given) => contexts.addHeaders(given);

@@ -37,6 +37,7 @@ export class DeclaredStreams {
     streams.afterRemoval = async (name) => this.#recreateIfMissing(name);
   }
 
+  /** Starts watching a stream. The result's `trouble` reports why the stream is missing, and `stop` ends the watch. */
   add(name: string, define: Declared['define']): RunningResource {
     const declared: Declared = { define };
     this.#all.set(name, declared);
@@ -62,6 +63,7 @@ export class DeclaredStreams {
 
   async #recreate(name: string, declared: Declared): Promise<void> {
     try {
+      // The resource may have just been deleted together with its stream, so confirm that it still exists.
       if (!(await dataOwnersOf(this.#host).stillExists(`stream/${name}`)) || this.#all.get(name) !== declared) return;
       await declared.define();
       declared.fault = undefined;

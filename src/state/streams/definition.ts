@@ -24,6 +24,7 @@ export function checkStreamName(what: string, name: unknown): void {
  * serialize identically.
  */
 export function checkDefinition(given: StreamSettings): StreamDefinition {
+  // `usual` is the node's default number of replicas, which is not applied here.
   return resolveReplication(readDefinition(given), { usual: undefined });
 }
 
@@ -91,8 +92,8 @@ function checkReplication({ copies, strict, sync }: StreamDefinition): StreamDef
 }
 
 /**
- * Returns the name of a stream's repair log. It has the same length as the name of the stream's own log, so it fits the
- * same limit.
+ * Returns the name of a stream's repair log, which holds replacements for its corrupt records. The name is as long as
+ * that of the stream's own log, so it fits the same limit.
  */
 export function repairsLogName(stream: string): string {
   return `repair/${stream}`;
@@ -115,7 +116,10 @@ export function checkSameDefinition(stream: string, known: StreamDefinition, giv
   }
 }
 
-/** File size of a stream that retains only the newest records of each topic, or only unacknowledged ones. */
+/**
+ * File size (4 MiB) of a stream that retains only the newest records of each topic, or only unacknowledged ones. Space
+ * is freed file by file, so its files are small.
+ */
 export const cleanedFileBytes = 0x40_0000;
 
 /**
@@ -135,15 +139,16 @@ export function toLogOptions(definition: StreamDefinition, hasReplication: boole
       ...(ageMs === undefined ? undefined : { ageMs }),
       ...(bytes === undefined ? undefined : { bytes }),
       ...(events === undefined ? undefined : { records: events }),
-      // A strict stream, or one on a node with replication, deletes only what its retention specifies.
+      // Here `whenFull` is about a full disk. A strict stream, or one on a node with replication, then rejects appends
+      // rather than delete records that its retention would keep.
       whenFull: strict || hasReplication ? 'refuse' : whenFull,
     },
   };
 }
 
 /**
- * Returns the size of the log's files. The active file is neither deleted nor compacted, so it must be a small part of
- * the stream.
+ * Returns the size of the log's files, or `undefined` for the default. The active file is neither deleted nor
+ * compacted, so it must be a small part of the stream: an eighth of its byte limit, from 16 KiB up to 64 MiB.
  */
 function findFileBytes({ bytes, eventsPerTopic, untilAcknowledged }: Partial<StreamRetention>): number | undefined {
   const fileBytesMax = untilAcknowledged === true ? cleanedFileBytes : 0x400_0000;

@@ -19,6 +19,9 @@ const pollIntervalMs = 1000;
 export class ForeignSinks {
   readonly #directory: StreamDirectory;
   readonly #sinks: Sinks;
+  /**
+   * The streams that this node has registered. `topics` is their serialized patterns and partition, to detect changes.
+   */
   readonly #claims = new Map<string, { readonly topics: string; readonly claim: Claim }>();
   readonly #unlisten: readonly Unlisten[];
   readonly #forgetRemoved: (name: string) => Promise<void>;
@@ -68,7 +71,8 @@ export class ForeignSinks {
   #queryLeader(name: string, { home: leader, term }: Pick<StreamPlace, 'home' | 'term'>): void {
     if (this.#querying.has(name) || !this.#directory.dataNodes().some((node) => node.name === leader)) return;
     this.#querying.add(name);
-    // Warn only about an unreplicated stream. A replicated one is gone only if somebody has removed it.
+    // `#reconcile` warns if this stream then disappears, but only for an unreplicated one, which has no `term`: its
+    // leader may have lost its data directory. A replicated stream is gone only if somebody has removed it.
     if (term === undefined) this.#missing.add(name);
     void this.#forgetRemoved(name).finally(() => this.#querying.delete(name));
   }
@@ -76,7 +80,7 @@ export class ForeignSinks {
   #reconcile(name: string): void {
     const place = this.#directory.find(name);
     const known = this.#claims.get(name);
-    // A stream stays a sink while its leader is offline.
+    // A stream stays a sink while its leader does not announce it (`present` is false), as when it is offline.
     if (place?.present === false) return known && this.#queryLeader(name, place);
     if (this.#missing.delete(name) && place === undefined) {
       const text =
@@ -89,6 +93,8 @@ export class ForeignSinks {
       return;
     }
     const leader = this.#directory.dataNodes().find((node) => node.name === place?.home);
+    // Step back if the leader has an older release (not `isCurrent`), or has replication and so registers the stream
+    // itself.
     if (leader?.isCurrent !== true || leader.copies !== undefined) {
       known?.claim.release();
       this.#claims.delete(name);

@@ -107,6 +107,7 @@ export class HostedStream {
   readonly #openedAt: number;
   readonly #generations: LogGenerations;
 
+  /** `early` is a subscription to the stream's topics that began before the stream opened. */
   constructor(leader: StreamLeader, parts: LocalStreamsParts, appendDeadLetter: AppendDeadLetter, early?: EarlyFeed) {
     this.leader = leader;
     this.#openedAt = leader.log.next;
@@ -115,9 +116,11 @@ export class HostedStream {
     this.#state = leader.replicated?.state ?? parts.store;
     this.#settings = this.#state.table(`consumers/${leader.name}`);
     this.#generations = new LogGenerations(leader.name, leader.log, this.#state, parts);
+    // "Lives" is the stored name of the generations.
     leader.useLives(this.#generations);
     const origins = this.#state.table(`origins/${leader.name}`);
     const originCount = origins.size;
+    // `damageId` changes when the state store has lost data to corruption, which makes stored positions unreliable.
     if (originCount > 0) this.#lazyOrigins = new Origins(leader, origins, parts.store.damageId);
     const { topics } = leader.definition;
     this.recorder =
@@ -159,6 +162,7 @@ export class HostedStream {
 
   /** Resolves when every node knows whether this stream records topics. */
   async ready(): Promise<void> {
+    // A stream without topics must not stay listed as a *sink*, for which acknowledgements of device reports wait.
     await (this.recorder?.ready() ?? this.#parts.sinks?.removeListed('stream', this.leader.name));
   }
 
@@ -170,11 +174,14 @@ export class HostedStream {
   }
 
   async read(request: ReadRequest): Promise<ChunkSource> {
+    // A reader that resumes names the log or the generation that it was reading. `log` is set by a reader that
+    // transfers the records to another stream.
     const id = request.log ?? request.id;
     if (id !== undefined && id !== this.leader.log.id && id !== this.#generations.id) {
       throw new ClusterError('not-found', `stream ${this.leader.name} was opened again, or removed and defined again`);
     }
     const { log, newest, replicated } = this.leader;
+    // Transferred records must be on disk first, or a power failure here could reuse their sequences.
     const syncs = request.log !== undefined && syncOf(this.definition) !== 'always';
     const source = new LogSource(log, request, {
       syncs,
@@ -188,7 +195,10 @@ export class HostedStream {
     return source;
   }
 
-  /** Opens a reader for the transfer to the hub. It follows the log until the stream is closed. */
+  /**
+   * Opens a reader for the transfer from this edge to its hub, the central cluster. It follows the log until the stream
+   * is closed.
+   */
   readForHub(request: ReadRequest): ChunkSource {
     const syncs = syncOf(this.definition) !== 'always';
     return new LogSource(this.leader.log, request, { syncs, lives: this.#generations });
@@ -318,6 +328,7 @@ export class HostedStream {
     this.#positions.put(name, consumerStateToBytes({ position: Math.min(start, this.leader.log.next), open: [] }));
     consumer.discard(new ClusterError('unavailable', `the position of consumer ${name} was changed`));
     this.#start(name, start);
+    // `storedOrUnknown` reports a failed write as an error whose outcome is unknown.
     await storedOrUnknown(this.#state.stored());
   }
 
@@ -334,11 +345,13 @@ export class HostedStream {
 
   async info(): Promise<StreamInfo> {
     const { name, log, definition } = this.leader;
-    // Hide the consumer of a job. It only marks how far the job has compacted the stream, which would look like lag.
+    // Hide the internal consumer of a job queue. It only marks how far the job has compacted the stream, which would
+    // look like lag.
     const listed = [...this.#consumers.values()].filter((consumer) => consumer.name !== '$job');
     const consumers = await Promise.all(listed.map((consumer) => consumer.info()));
     const { first, next, bytes } = log;
     const followers = this.leader.replicated?.inSyncFollowers() ?? [];
+    // In the public result, `home` is the leader, `copy` its first in-sync follower, and `copyNodes` all of them.
     const [copy] = followers;
     const all = definition.copies === 3 && { copyNodes: followers };
     const nodes = { home: this.#parts.self, ...(copy !== undefined && { copy }), ...all };

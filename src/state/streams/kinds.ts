@@ -47,6 +47,7 @@ function createStreamKind(host: FeatureHost): ResourceKind {
     const { streams } = await host.use(streamsRef);
     const fields = readSettings(host, document);
     try {
+      // `join` defines the stream. If that leaves the stream with another definition, it must be updated.
       if (await streams.join(name, fields)) return;
     } catch (error) {
       if (readField(error, 'code') !== 'incompatible') throw error;
@@ -64,6 +65,8 @@ function createStreamKind(host: FeatureHost): ResourceKind {
       checkStream(document);
       const { name, tenant, isDraft } = document;
       const given = readDocument(streamFields, document);
+      // The remaining checks depend on the existing streams. They apply only to a document that is being applied (a
+      // *draft*), so that a stored one always starts.
       if (isDraft !== true || (tenant === undefined && given.partitions === undefined)) return;
       const { streams } = await host.use(streamsRef);
       const known = streams.partitions.find(name)[0]?.partition;
@@ -83,8 +86,8 @@ function createStreamKind(host: FeatureHost): ResourceKind {
       declared ??= new DeclaredStreams(host, streams);
       const { name } = document;
       const settings = readSettings(host, document);
-      // Recreate the stream with its current partitions, which the document may omit, because reports wait for each of
-      // them.
+      // Recreate the stream with its current partitioning, which the document may omit. Each partition stays listed as
+      // a receiver of device reports, whose acknowledgements would otherwise wait for it forever.
       const { count: partitions, keyLevels } = streams.partitions.find(name)[0]?.partition ?? {};
       return declared.add(name, () =>
         streams.join(name, { ...withoutUndefined({ partitions, keyLevels }), ...settings }),
@@ -110,6 +113,7 @@ async function findLoss(
   return known && findRetentionLoss(toPublicDefinition(known), read(after));
 }
 
+/** Reads the stream's settings from its document. For a tenant, it converts them to cluster-wide topics and limits. */
 function readSettings({ parts }: FeatureHost, document: ResourceDocument): StreamSettings {
   const settings = readDocument(streamFields, document);
   if (document.tenant === undefined) return settings;

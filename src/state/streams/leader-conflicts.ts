@@ -60,6 +60,7 @@ export class LeaderConflicts {
     const { self, local, directory } = this.#parts;
     if (!local.has(name)) return undefined;
     let winner: StreamPlace | undefined;
+    // The directory has one entry for each online node that leads the stream. `home` names that node.
     for (const place of directory.present(name)) {
       if (winner === undefined || outranks(place, winner)) winner = place;
     }
@@ -131,6 +132,7 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   const { log } = stream.leader;
   for (const request of stream.consumerRequests()) {
     try {
+      // Acknowledging up to 0 only creates the consumer there, if it does not exist.
       await target.acknowledge(request, 0);
     } catch (error) {
       // The other leader has this consumer with other options, which take precedence.
@@ -142,6 +144,7 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   // Skip the shared prefix. A backup from before the stream got followers has the same log id, and the other leader
   // already has its older records.
   const { id, lives } = await target.sourceInfo(name);
+  // `lives` are the generations of the other log, one for each opening. The logs are equal until these diverge.
   const shared = id === log.id && lives !== undefined ? findGenerationFork(stream.generations(), lives) : 1;
   const source = local.readRetired(name, Math.min(Math.max(from, shared), log.next));
   try {

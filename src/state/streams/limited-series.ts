@@ -78,6 +78,7 @@ export class LimitedSeries<Label extends string = string> {
     const { name, help } = this.#names.events;
     for (const [event, count] of Object.entries(events)) {
       const more = count - (copied[event] ?? 0);
+      // An event that is new is exported even with a count of 0, so that its series exists.
       if (more <= 0 && event in copied) continue;
       copied[event] = count;
       this.#metrics.counter(name, help, { ...labels, event }).add(Math.max(0, more));

@@ -92,6 +92,7 @@ export class LocalStreams implements StreamHost {
   #replicated: ReplicatedStreamManager | undefined;
   #isStopped = false;
   readonly leaderParts: LeaderParts;
+  /** Publishes the events that `publishAt` has stored for a later time. */
   readonly scheduler: Scheduler;
   readonly #metrics: StreamMetrics;
   readonly #opening = new Map<string, Promise<HostedStream>>();
@@ -102,6 +103,7 @@ export class LocalStreams implements StreamHost {
   /** The logs on disk whose definition is missing. */
   readonly #lost: LostDefinitions;
   readonly #capacity: StreamCapacity;
+  /** Retries the reopening or deletion of closed streams, and remembers removals. */
   readonly closed: ClosedStreams;
   readonly #serialize = createSerializer();
 
@@ -116,6 +118,7 @@ export class LocalStreams implements StreamHost {
     this.#metrics = new StreamMetrics(parts.metrics, parts.clock, () => this.#streams.values());
   }
 
+  /** Knows which streams are declared by resources, and applies grace periods to changes of their retention. */
   get owners(): LocalStreamsParts['owners'] {
     return this.#parts.owners;
   }
@@ -156,6 +159,7 @@ export class LocalStreams implements StreamHost {
     this.#retired.clear();
     const results = await Promise.allSettled(
       streams.map(async ([name, stream]) => {
+        // Store when recording stopped, so that the next start can mark the time since then as a gap.
         this.#tryWrite(name, { ...this.#stored(name), stoppedMs: stream.recorder?.failingSinceMs ?? stoppedMs });
         await stream.stop(error);
       }),
@@ -177,10 +181,13 @@ export class LocalStreams implements StreamHost {
 
   /** Serves a replicated stream as its leader, until `unhost`. */
   async host(name: string, definition: StreamDefinition, storage: ReplicatedStorage): Promise<HostedStream> {
+    // On an edge, protect the records that the hub does not have yet, before retention can delete them.
     this.#parts.hold?.(storage.log);
     const leader = new StreamLeader(name, definition, storage, this.leaderParts);
     return leader.openFor(async () => {
       const sinceMs = await findLastTime(storage.ownLog);
+      // The node may have subscribed to the stream's topics before it became the leader. If that feed is complete, no
+      // event was missed. Otherwise a gap starts at the last record, or at the creation of an empty stream.
       const early = storage.findEarlyFeed();
       const stream = new HostedStream(leader, this.#parts, this.#appendDeadLetter, early);
       this.#streams.set(name, stream);
@@ -251,6 +258,7 @@ export class LocalStreams implements StreamHost {
   }
 
   async create(name: string, definition: StreamDefinition): Promise<void> {
+    // A stream with this name may still be being deleted. Wait for the first attempt, and fail if files are left.
     await this.closed.whenTried(name);
     this.closed.checkDeleted(name);
     if (this.#hasPartitions(name)) {
@@ -314,8 +322,10 @@ export class LocalStreams implements StreamHost {
       const leader = this.#streams.get(name)?.leader;
       if (leader === undefined || !isBelowDefault(leader.definition, defaultReplicas)) return false;
       const { definition: known, log, replicated } = leader;
+      // The stream got its followers in an earlier call, and waits for one to catch up before it becomes strict.
       if (awaitsStrict(known) && replicated?.inSyncFollowers().length === 0) return false;
       const isSlow = known.copies === undefined && log.bytes > quickReplicationBytes;
+      // `inherit` applies the node's default of replicas and `strict`, and `inheritReplicasOnly` omits `strict`.
       await this.#change(
         name,
         (isSlow ? inheritReplicasOnly : inherit)(known, known.copies === 3 ? 3 : defaultReplicas),
@@ -344,6 +354,10 @@ export class LocalStreams implements StreamHost {
     await this.#openClosed(name, { ...row, stoppedMs }, leader.log);
   }
 
+  /**
+   * Converts an unreplicated stream to a replicated one. The callback closes the stream, and returns the deletion of
+   * its row, which the manager stores with the new state. If that fails, the stream reopens unreplicated.
+   */
   async #addReplicas(name: string, stream: HostedStream, definition: StreamDefinition): Promise<void> {
     const stored = this.#stored(name);
     const { log } = stream.leader;
@@ -465,7 +479,7 @@ export class LocalStreams implements StreamHost {
 
   async info(name: string): Promise<StreamInfo> {
     if (!this.#streams.has(name) && [...this.#intents].some((intent) => intent.name === name)) {
-      // An older release ignores the details, but `unavailable` means that the stream may be here, so it waits too.
+      // Older releases ignore `details`. They still wait, because `unavailable` tells them that the stream may be here.
       const details = { isCreating: true };
       throw new ClusterError('unavailable', `node ${this.#parts.self} is about to create stream ${name}`, { details });
     }
@@ -475,7 +489,7 @@ export class LocalStreams implements StreamHost {
 
   async sourceInfo(name: string): Promise<SourceInfo> {
     const stream = this.#find(name);
-    // Read this first, so that a gap that is stored meanwhile lies before `next`.
+    // Read this before `info`. If recording resumes meanwhile, its gap marker then lies before the reported `next`.
     const failingSinceMs = stream.recorder?.failingSinceMs;
     return { ...(await stream.info()), lives: stream.generations(), failingSinceMs };
   }
@@ -505,6 +519,7 @@ export class LocalStreams implements StreamHost {
     return this.#parts.directory.findPartitions(name).some((one) => one.place.present || this.#hasRecords(one.name));
   }
 
+  /** Returns an open stream. Otherwise throws an error whose code and details tell other nodes what this one knows. */
   #find(name: string): HostedStream {
     const stream = this.#streams.get(name);
     if (stream !== undefined) return stream;
@@ -517,6 +532,7 @@ export class LocalStreams implements StreamHost {
     // again. Strict partitions do not need this, because the registry lists them.
     const isAway = place?.present === false && partitionOf(place.definition) !== undefined && !place.definition.strict;
     const away = isAway ? { awayLeader: place.home } : undefined;
+    // Only replicated streams have a `term`. This node knows the stream, but has no replica of it.
     if (place?.term !== undefined) {
       throw new ClusterError('unavailable', text, { details: { hasRecords: false, ...away } });
     }
@@ -570,6 +586,7 @@ export class LocalStreams implements StreamHost {
    */
   readonly #appendDeadLetter: AppendDeadLetter = async (name, record, source) => {
     const host = this.#parts.findLeader(name);
+    // If the source uses the node's default (`usual`) number of replicas, so does the dead-letter stream.
     const own = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
     if (host === undefined) await this.create(name, resolveReplication(own, { usual: this.#parts.usualCopies?.() }));
     const [result] = await (host ?? this).append(name, [record]);

@@ -36,7 +36,8 @@ export class NodeStream implements EventStream {
   readonly #parts: NodeStreamParts;
   #queue: AppendQueue | undefined;
   /**
-   * Remembers recent reads, to report a gap if the stream was merged after a network partition. Created on first use.
+   * Remembers where recent reads ended. Merging a stream after a network partition can give those sequences to other
+   * records, and a read that resumes there must then report a gap. Created on first use.
    */
   #past: PastReadings | undefined;
 
@@ -47,6 +48,7 @@ export class NodeStream implements EventStream {
 
   append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
     try {
+      // These streams are the journals of jobs, which only the jobs feature writes.
       if (this.#queue === undefined && this.name.startsWith('scalebus-job.')) {
         throw new ClusterError('invalid-options', `only its job writes to stream ${this.name}: start a run instead`);
       }
@@ -87,6 +89,7 @@ export class NodeStream implements EventStream {
     return new Reading({
       open: () => new PendingSource(open),
       newReader: () => new EventReader(this.#parts.decoder),
+      // A program can pass a schema that validates and converts the values.
       convert: findConversion(options),
       onGap,
       signal,

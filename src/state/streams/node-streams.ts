@@ -63,9 +63,13 @@ export interface NodeStreamsParts
     Pick<LocalStreamsParts, 'usualCopies' | 'owners'>,
     Pick<PartitionParts, 'findEarlierMember'> {
   readonly self: string;
+  /** The name of this node as an edge, a remote site that uploads to a central hub. `undefined` on other nodes. */
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
-  /** The durable publisher. Set only with replication. */
+  /**
+   * The durable publisher, which delivers device reports to streams and manages their sink entries. Set only with
+   * replication.
+   */
   readonly sinks?: Sinks | undefined;
   /** The streams that this node leads. `undefined` on a node without a data directory. */
   readonly local: LocalStreams | undefined;
@@ -73,10 +77,7 @@ export interface NodeStreamsParts
   readonly findHost: (node: string) => StreamHost | undefined;
   /** Returns the nodes that serve streams, including those that are still opening theirs. */
   readonly servers?: () => readonly string[];
-  /**
-   * The durable publisher, which delivers device reports to streams and manages their sink entries. Set only with
-   * replication.
-   */
+  /** Returns true if a peer is still starting, and so cannot be queried about streams yet. */
   readonly hasStartingPeer?: () => boolean;
   /** Resolves with true if all nodes that the registry lists for a strict stream are declared lost. */
   readonly isGivenUp?: (stream: string) => Promise<boolean>;
@@ -121,7 +122,10 @@ type StreamPresence =
   | 'has-partitions'
   | { readonly awayLeader: string };
 
-/** How long a new leader waits until every peer knows of it. A slower peer learns it later. */
+/**
+ * How long to wait until a new stream is in the directory of this node and of every peer. A slower peer learns it
+ * later.
+ */
 const claimWaitMs = 2000;
 /**
  * How long `remove` waits for a resource to recreate its stream. The nodes of a resource check for it once a second.
@@ -180,6 +184,7 @@ export class NodeStreams implements Streams {
     this.#parts = parts;
     const { self, edge, codec, decoder, clock, logger } = parts;
     this.#startedAtMs = clock.now();
+    // Only the place of a replicated stream has a `term`.
     const isReplicated = (stream: string): boolean => parts.directory.find(stream)?.term !== undefined;
     this.#streamParts = {
       turns: new ExclusiveTurns(parts.clock),
@@ -261,6 +266,8 @@ export class NodeStreams implements Streams {
       // Another version of the program may have created the stream a moment ago.
       if (exact || readField(error, 'code') !== 'incompatible' || !(await this.#waitForPlace(name))) throw error;
     }
+    // The stream exists with another definition, so change each of its partitions. `info` shows the definition of the
+    // first one, so that one changes last.
     for (const [one, given] of this.partitions.split(name, readDefinition(definition)).toReversed()) {
       await (exact ? this.#change(one, given) : this.#raise(one, given));
     }
@@ -268,15 +275,18 @@ export class NodeStreams implements Streams {
   }
 
   /**
-   * Merges a definition into that of an existing stream without lowering any setting, and warns if they still differ.
+   * Merges a definition into that of an existing stream, adopting only the settings that make it retain more. Warns if
+   * the two still differ.
    */
   async #raise(name: string, given: StreamDefinition): Promise<void> {
     const { directory, usualCopies, logger } = this.#parts;
     const { definition: known = {}, present = false } = directory.find(name) ?? {};
     const raised = raiseDefinition(known, given);
+    // `usual` is the node's default number of replicas, which applies if the definition has none.
     const resolved = resolveReplication(raised, { known, usual: usualCopies?.() });
     const isSame =
       textOf(withoutReplication(resolved)) === textOf(withoutReplication(known)) && hasSameReplication(resolved, known);
+    // If the only difference is whether a value is inherited or explicit, change it only while the leader is online.
     if (!isSame || (present && textOf(resolved) !== textOf(known))) {
       await this.#checkSources(name, raised);
       await this.#change(name, raised, true);
@@ -286,6 +296,7 @@ export class NodeStreams implements Streams {
       });
     }
     const fields = listDifferingFields(resolved, given).join(', ');
+    // Warn only once for a partitioned stream.
     if (fields === '' || (partitionOf(known)?.index ?? 0) > 0) return;
     logger.warn(
       'a stream keeps other values than this program defines: call streams.update to change them, or define it with { exact: true }',
@@ -307,6 +318,7 @@ export class NodeStreams implements Streams {
     const given = readDefinition(definition);
     const { partitions } = this;
     await this.#forgetAll(name);
+    // `checkWhole` rejects the name of a single partition.
     partitions.checkWhole(name);
     if (partitions.isBeingRemoved(name)) await partitions.remove(name);
     if (!this.#isKnown(name)) await this.#create(name, { ...given, ...withoutUndefined({ keyAfter }) });
@@ -403,7 +415,7 @@ export class NodeStreams implements Streams {
   async open(name: string, options?: StreamOpenOptions): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
     await this.#forgetAll(name);
-    // `names.map(streams.open)` passes an index.
+    // `names.map(streams.open)` passes an index as the second argument, which is ignored.
     const waitMs =
       options === undefined || typeof options === 'number' ? 0 : await this.#waitUntilDefined(name, options);
     const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
@@ -567,6 +579,7 @@ export class NodeStreams implements Streams {
     const key = this.partitions.find(name)[0]?.partition;
     if (key === undefined) return undefined;
     const used = this.#partitioned.get(name);
+    // `compare` returns false, and invalidates the handle, if the stream was recreated with other partitions.
     if (used?.compare(key) === true) return used;
     const access = { use: (one: string) => this.#getSingleHandle(one), infoOf: (one: string) => this.#infoOf(one) };
     const stream = new PartitionedStream(key, this.#streamParts, access);
@@ -595,6 +608,8 @@ export class NodeStreams implements Streams {
     const { self, local } = this.#parts;
     if (local !== undefined) await this.#waitForStartingPeers(name);
     let withdraw = local?.announce(name);
+    // Runs after each round of queries. Withdraws the intent while a node with a smaller name is creating the stream. A
+    // round counts only if the intent was announced while it ran.
     const isAnnounced = (creators: readonly string[]): boolean => {
       if (local === undefined) return true;
       const wasAnnounced = withdraw !== undefined;
@@ -654,6 +669,10 @@ export class NodeStreams implements Streams {
     return isKnown();
   }
 
+  /**
+   * Chooses the first leader of a new stream: this node if it has a data directory, and otherwise, with replication,
+   * another one by rendezvous hashing. Partitions are spread over all nodes.
+   */
   #chooseLeader(name: string, definition: StreamDefinition): StreamHost | undefined {
     const { self, local, directory, findHost, usualCopies } = this.#parts;
     const partition = partitionOf(definition);

@@ -1,3 +1,10 @@
+/**
+ * Declares the commands `scalebus stream` and `scalebus consumer`, and their HTTP routes. In each operation, `wire` is
+ * the RPC method that does the work, `right` the required permission, and `tenants` the translation for a tenant's
+ * login. `answer` replaces the default handling of an HTTP request, and `relay` restricts the calls of a command with a
+ * login. `commands` names CLI commands with the same purpose, and `differs` documents how the route differs from them.
+ */
+
 import { ClusterError, readField } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { toJson } from '../../base/plain-json.js';
@@ -131,6 +138,7 @@ export const operations = [
         from = { sequence: Math.max(first, next - countRows(input.limit)) };
       }
       const query = { stream: input.stream, from, untilNow: true, ...withoutUndefined({ partition }) };
+      // Records can be large, so the response counts against the console's memory budget (`holdItems`).
       const counted = { timeoutMs: 10_000, ...options(), holdItems: () => holdItems('all') };
       return takeHeavyRows(clock, follow(node.rpc, access.read, query, counted), input.limit);
     },
@@ -230,6 +238,7 @@ export const operations = [
       usage: 'stream remove <stream>',
       show: ({ terminal }, declared, input) => {
         terminal.note(`stream ${input.stream} and its records are deleted`);
+        // The result is set if a `stream` resource declares the stream, and therefore recreates it.
         if (!declared) return;
         const state = declared.isBack
           ? 'has made it again, empty'
@@ -296,6 +305,7 @@ function checkNoFile<Input>(input: Input): Input {
   return input;
 }
 
+/** Checks that the caller may publish on the topic, and drops the headers that only the system may set. */
 function checkAppend({ headers, ...input }: AppendRequest, caller: PermissionHolder): AppendRequest {
   if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
   return { ...checkNoFile(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };

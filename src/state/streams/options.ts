@@ -20,6 +20,7 @@ import { retry } from '../../config/retry-field.js';
 export const streamName = { pattern: /^\w[\w.-]{0,99}$/, expected: '1 to 100 letters, digits, ".", "_" or "-"' };
 
 const pattern = converted(text({ expected: 'a pattern, such as /device/**' }), (given) => {
+  // Throws for an invalid pattern.
   measurePattern(given);
   return given;
 });
@@ -30,8 +31,8 @@ export const sourceFields = fields({
   /** The name of the source stream. */
   stream: text({ ...streamName, required: true }),
   /**
-   * The edge that has the stream, or `*` for every edge with a stream of this name. On an edge, `hub` selects the hub's
-   * stream, for which the edge's account needs the `follow` permission.
+   * The edge (a remote site that uploads to a central hub) that has the stream, or `*` for every edge with a stream of
+   * this name. On an edge, `hub` selects the hub's stream, for which the edge's account needs the `follow` permission.
    * @defaultValue this cluster
    */
   edge: text({ pattern: /^(?:\*|\w[\w.-]{0,99})$/, expected: `${streamName.expected}, or *` }),
@@ -130,7 +131,7 @@ export const consumerFields = fields({
   retry: retry({ attempts: 10, backoff: '1s', backoffMax: '5m' }),
   /** Name of the dead-letter stream. @defaultValue the stream's name, `.dead.` and the consumer's name */
   deadLetter: text(streamName),
-  /** Maximum number of events being handled at the same time, across all members. */
+  /** Maximum number of events being handled at the same time, across all programs that share the consumer. */
   inFlightMax: count({ defaultValue: 1000, max: 100_000 }),
   /** The older name of `retry.attempts`. */
   attemptsMax: count({ max: 1_000_000, isOld: true }),

@@ -16,8 +16,9 @@ export interface OriginPosition {
 }
 
 /**
- * Key of the checkpoint row, which is not a valid origin id. The row guarantees that every origin with a record before
- * its `seenAt` has a row of its own.
+ * Key of the checkpoint row, which is not a valid origin id. The row has the format of a position. It guarantees that
+ * every origin with a record before its `seenAt` has a row of its own. Its `next` is not a sequence, but
+ * `#checkpointMark`.
  */
 const checkpointKey = '$listed';
 /** Number of records after which the checkpoint row is rewritten. */
@@ -30,8 +31,8 @@ const checkpointStep = 1000;
  * uses this class on the leader of the collecting stream.
  *
  * The log is the source of truth, because each transferred batch carries its origin and its sequences there. The table
- * only holds a row for each origin as a checkpoint, which is never ahead of the log. After a crash, a position is
- * recovered by scanning the log from that row.
+ * only has a saved position for each origin, which is never ahead of the log. After a crash, the true position is
+ * recovered by scanning the log from the saved one.
  */
 export class Origins {
   readonly #leader: StreamLeader;
@@ -48,8 +49,8 @@ export class Origins {
    */
   readonly #unlisted = new Map<string, number>();
   /**
-   * `seenAt` of the valid checkpoint row (`checkpointKey`), if any. It avoids scanning the whole log for a new origin,
-   * which each start of an edge creates.
+   * `seenAt` of the valid checkpoint row (`checkpointKey`), if any. Without it, each new origin would need a scan of
+   * the whole log, and every start of an edge creates a new origin.
    */
   #checkpointAt: number | undefined;
   /**
@@ -115,6 +116,7 @@ export class Origins {
     await this.next(transfer.log);
     // Read the position again, because another transfer of the same log may have come first.
     let next = this.#nextOf(transfer.log);
+    // The negated form also rejects a `from` that is not a number.
     if (!(transfer.from <= next)) {
       throw new ClusterError(
         'conflict',
@@ -140,6 +142,7 @@ export class Origins {
     this.#table.put(origin, positionToBytes(position));
     this.#unlisted.delete(origin);
     const { seenAt } = position;
+    // Every `checkpointStep` records, give each remaining origin a row, and then advance the checkpoint row.
     if (!this.#isSurveyed || seenAt < (this.#checkpointAt ?? 1) + checkpointStep) return;
     for (const [other, from] of this.#unlisted) this.#table.put(other, positionToBytes({ next: 1, seenAt: from }));
     this.#unlisted.clear();

@@ -19,6 +19,7 @@ export function prefixTopics(transfer: Transfer, prefix: string): Transfer {
 function prefixBatch(batch: RecordBatch, prefix: string): RecordBatch {
   if (!hasRecords(batch.body, batch.count)) throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
   const writer = new RecordWriter(batch.body.length, batch.timeMs);
+  // Fills the sequences of records that were removed from the batch, so that the others keep theirs.
   const skipTo = (sequence: number): void => {
     const removed = sequence - batch.first - writer.count;
     if (removed > 0) writer.addRemoved(removed);

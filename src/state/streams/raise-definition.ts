@@ -4,9 +4,10 @@ import { readDefinition, textOf } from './definition.js';
 import type { StoredDefinition } from './replication-settings.js';
 
 /**
- * Merges a definition into that of an existing stream, as `define` does. The result records and retains whatever either
- * of them requests. No field is ever lowered, so two versions of a program cannot change it back and forth. `copies`
- * and `strict` are omitted where the stream keeps its values; see `resolveReplication`.
+ * Merges a program's definition into that of an existing stream, as `define` does. The result records and retains
+ * whatever either of them requests. No field is ever lowered, so two versions of a program cannot change it back and
+ * forth. The result omits `copies` and `strict` unless the program raises or repeats them, and `resolveReplication`
+ * later fills in the stream's current values.
  */
 export function raiseDefinition(known: StoredDefinition, given: StreamDefinition): StoredDefinition {
   const copies = (given.copies ?? 0) >= (known.copies ?? 1) ? given.copies : undefined;
@@ -20,6 +21,7 @@ export function raiseDefinition(known: StoredDefinition, given: StreamDefinition
       retention: known.retention && raiseRetention(known.retention, given.retention ?? {}),
       // Neither value is safer: one loses old records, and the other new ones.
       whenFull: known.whenFull,
+      // Take the more durable of the two values. A strict stream must always sync.
       sync: isStrict ? 'always' : (['always', 'interval', 'never'] as const).find((one) => syncs.has(one)),
       copies,
       strict,
@@ -32,6 +34,7 @@ export function raiseDefinition(known: StoredDefinition, given: StreamDefinition
 export function listDifferingFields(stored: StreamDefinition, given: StreamDefinition): readonly string[] {
   const replication = { copies: stored.copies ?? 1, strict: stored.strict ?? false };
   const there = { ...stored, ...replication };
+  // An omitted `copies` or `strict` matches any value.
   const here = { ...replication, ...given };
   const names = ['topics', 'sources', 'retention', 'whenFull', 'sync', 'copies', 'strict'] as const;
   return names.filter((name) => textOf(there[name]) !== textOf(here[name]));

@@ -48,6 +48,8 @@ export class RecorderFeed {
       queueMax,
       onDropped: () => this.sink.miss(),
       onGap: () => this.sink.miss(),
+      // These internal options turn off the bus's own error log, and give a second handler for events whose publisher
+      // waits.
       [reportsFailures]: true as const,
       [awaitedHandler]: (event: BusEvent) => this.sink.record(event, 'turn'),
     };

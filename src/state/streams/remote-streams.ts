@@ -50,6 +50,11 @@ export class RemoteStreams implements StreamHost {
     this.#node = node;
   }
 
+  /**
+   * Appends a batch. `beatOf` lets the leader sync it together with the batches of other nodes. With `isBrief`, the
+   * leader may send one receipt for all records. `isRetried` tells the RPC layer which errors the caller retries
+   * itself.
+   */
   async append(
     stream: string,
     records: readonly NewRecord[],
@@ -66,6 +71,7 @@ export class RemoteStreams implements StreamHost {
       const isForAll = isBrief === true && results.length === 1 && only !== undefined && 'sequence' in only;
       if (isForAll) return records.map(() => only);
       if (results.length > 0) return results.map(toResult);
+      // No results: the leader has an older release, which ignores `packed` and saw an empty batch.
       this.#unpackedCallsLeft = unpackedCalls;
     }
     this.#unpackedCallsLeft = Math.max(0, this.#unpackedCallsLeft - 1);
@@ -138,8 +144,8 @@ export class RemoteStreams implements StreamHost {
   }
 
   /**
-   * Converts a missing service into `unavailable`, because a starting node has a link before it has the service. Only a
-   * `not-found` from its handler says something about a stream.
+   * Converts the `not-found` of a missing service into `unavailable`, because a starting node has a link before it has
+   * the service. Only a `not-found` from the handler itself (`ran`) means that the stream does not exist.
    */
   async #mapErrors<T>(response: Promise<T>): Promise<T> {
     try {
@@ -155,6 +161,7 @@ function toResult(sent: SentResult): AppendResult {
   if (!('code' in sent)) return sent;
   const details = sent.reason === undefined ? undefined : { reason: sent.reason };
   const error = new ClusterError(isErrorCode(sent.code) ? sent.code : 'remote', withoutCode(sent.text), { details });
+  // `begun` marks the error as that of a call which may have had an effect.
   return { error: sent.mayBeStored === true ? begun(error) : error };
 }
 
@@ -223,6 +230,7 @@ class RemoteMember implements MemberPort {
 
   leave(isSettled = false): void {
     this.#hasLeft = true;
+    // Tells the leader that the program has settled all that it saw, so that the other deliveries cost no attempt.
     if (isSettled) this.send({ kind: 'settled' });
     this.messages.end();
   }

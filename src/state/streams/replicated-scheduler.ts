@@ -69,6 +69,7 @@ export class ReplicatedScheduler {
     const body = scheduledEventToBytes(event, this.#parts);
     this.join();
     const key = `${atMs} ${(this.#lastNumber += 1)} ${life}`;
+    // `repeat` allows retries, which are safe because they store the same key.
     await placement.call({ role: laterRole, key, body, repeat: true, timeoutMs: scheduleTimeoutMs });
   }
 
@@ -82,6 +83,7 @@ export class ReplicatedScheduler {
     if (waiting.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time in this cluster`);
     }
+    // `findRoomFault` returns an error if a replica of slot 0 has no space for more data.
     const capacityError = this.#role?.findRoomFault?.(0);
     if (capacityError !== undefined) throw capacityError;
     const confirmed = (): void => {
@@ -100,6 +102,8 @@ export class ReplicatedScheduler {
   #setAlarm(delayMinMs: number): void {
     if (this.#waiting.size === 0) return;
     const { clock } = this.#parts;
+    // Tells a simulated clock when the next event is due. The timer's delay is capped, so that a jump of the wall clock
+    // is noticed.
     clock.expect?.(this.#waiting.nextMs, timerDelayMaxMs);
     this.#alarm.set(
       after(clock.now(), Math.min(timerDelayMaxMs, Math.max(delayMinMs, this.#waiting.nextMs - dueNowMs(clock)))),
@@ -121,11 +125,13 @@ export class ReplicatedScheduler {
     const { topic, encoded, headers } = readScheduledEvent(role.read(key) ?? emptyBytes);
     try {
       const outcome = await sinks.keepOutput(topic, codec.decode(encoded), { headers, id: key }).outcome;
+      // `retry` means that this node stops. The key stays, so that the next owner publishes the event.
       if (outcome.kind === 'retry') return;
       if (outcome.kind === 'refused') throw outcome.error;
     } catch (error) {
       logger.error('an event could not be published at its time', { topic, error });
     }
+    // Writing `undefined` deletes the key.
     await role.write(key, undefined).catch((error: unknown) => {
       logger.debug('the next owner publishes an event once more', { key, error });
     });

@@ -72,6 +72,7 @@ export function resolveReplication(given: StoredDefinition, { known, usual }: De
   return usual === undefined ? rest : inherit(rest, usual);
 }
 
+/** Completes a definition that gives only one of `copies` and `strict`. A strict stream has at least two replicas. */
 function completeExplicit(
   given: StreamDefinition,
   known: StreamDefinition,
@@ -84,6 +85,10 @@ function completeExplicit(
   return copies > 1 || defaultReplicas !== undefined || known.copies === 1 ? { copies } : {};
 }
 
+/**
+ * Throws if an explicitly strict stream does not always sync. `sync` is omitted for `always`. A stream that inherits
+ * `strict` may have another value, which `syncOf` overrides.
+ */
 function checkSync(definition: StoredDefinition): StoredDefinition {
   const { strict, sync } = definition;
   if (strict !== true || sync === undefined || isInherited(definition)) return definition;

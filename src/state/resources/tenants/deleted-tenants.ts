@@ -16,7 +16,7 @@ import { ownerOf } from './tenant-phases.js';
 
 /** Registry path with a marker for each deleted tenant, until it is applied again, restored or removed. */
 const markersPath = '/scalebus/deleted-tenants';
-/** Timeouts of the two searches for tenant data. A user waits for both, and the second only leads to a warning. */
+/** Timeouts of the searches in `refuseDeleted` and `warnOfData`. They are short, because a user waits for `apply`. */
 const [refusalMs, warningMs] = [5000, 1000];
 
 /** Returns the registry key that marks a tenant as deleted. */
@@ -24,7 +24,10 @@ export function tenantToMarker(tenant: string): string {
   return `${markersPath}/${tenant}`;
 }
 
-/** Returns the marker writes that accompany a commit with these changes. */
+/**
+ * Returns the marker writes that accompany a commit with these changes. `isErased` is true for a tenant whose removal
+ * is complete, which needs no marker.
+ */
 export function changesToMarkers(changes: readonly ResourceChange[], isErased?: IsErased): readonly RegistryWrite[] {
   return changes.flatMap(({ id, action }): readonly RegistryWrite[] => {
     const tenant = kindOf(id) === 'tenant' ? ownerOf(id) : undefined;
@@ -50,6 +53,7 @@ export async function refuseDeleted(host: FeatureHost, added: readonly string[])
   const marked = new Set(await host.api(registry).children(markersPath));
   const tenants = added.filter((name) => marked.has(name));
   if (tenants.length === 0) return;
+  // `obstacles` are reasons why the search may have missed data, such as an offline node.
   const { counts, obstacles } = await searchCluster(host, { tenants }, refusalMs);
   const [name, ...others] = obstacles.length > 0 ? tenants : tenants.filter((one) => counts.has(one));
   if (name === undefined) return;
@@ -61,8 +65,8 @@ export async function refuseDeleted(host: FeatureHost, added: readonly string[])
 }
 
 /**
- * Logs a warning if there is data under the name of a new tenant. Without a marker that is normally the tenant's own,
- * but an earlier release deleted tenants without one.
+ * Logs a warning if there is data under the name of a new tenant. The data normally belongs to the same customer, whose
+ * tenant was restored. But earlier releases deleted tenants without a marker, so it may be another customer's.
  */
 export async function warnOfData(host: FeatureHost, tenants: readonly string[]): Promise<void> {
   if (tenants.length === 0) return;

@@ -19,6 +19,10 @@ const searchTimeoutMs = 5000;
  * How long a tenant's clients must be throttled before a warning is raised. Shorter waits are normal during a burst.
  */
 const throttledMinMs = 2000;
+/**
+ * The texts of the throttling warning, by cause: the tenant's rules have used up their budget of execution `steps`, too
+ * many of its deliveries await `answers`, or it has used up its `slices` of event loop time.
+ */
 const waitCauses: Readonly<Record<WaitCause, { readonly reason: string; readonly remedy: string }>> = {
   steps: { reason: 'its rules lack steps', remedy: 'Send fewer messages, or make the rules simpler.' },
   answers: {
@@ -61,6 +65,7 @@ export class NodeTenants {
     return rows.toSorted((left, right) => (left.name < right.name ? -1 : 1));
   }
 
+  /** Counts what a tenant owns (`has`). `obstacles` says why the counts may be incomplete, such as an offline node. */
   async info(name: string): Promise<TenantReport> {
     checkName(name);
     const { host, mirror } = this.#deps;

@@ -1,7 +1,7 @@
 /**
- * Declares `scalebus tenant usage`, `quotas` and `audit`, and their HTTP routes. Each `wire` describes the RPC method
- * that does the work on a node. The operations for `members` are the calls with which that node collects the figures of
- * the others.
+ * Declares `scalebus tenant usage`, `quotas` and `audit`, and their HTTP routes. In each operation, `wire` describes
+ * the RPC method that does the work on a node, and `right` is the required permission. Operations with the permission
+ * `members` are internal: the node that serves a report calls them to collect the figures of the other nodes.
  */
 import { fields } from '../../../config/kinds.js';
 import { sizeToText } from '../../../config/units.js';
@@ -22,7 +22,10 @@ const from = flag('--from <DAY>', 'the first day in UTC, such as 2026-01-01; 30 
 const to = flag('--to <DAY>', 'the last day; today by default');
 const search = flag('--search <TEXT>', 'a part of user, action, subject or result');
 const limit = flag('--limit <N>', 'maximum number of entries, up to 500; 100 by default', nonNegativeInteger);
-/** Handling of a tenant's login. The input is restricted to its own `name`, so the output needs no filtering. */
+/**
+ * How a request from a tenant's login is handled. The input is restricted to its own `name`, so the output needs no
+ * filtering. With `isLocal`, the console calls only its own node.
+ */
 const tenants = { input: restrictToTenant, output: unchanged, isLocal: true } as const;
 
 /**
@@ -107,12 +110,14 @@ function restrictToTenant<Input extends TenantRequest>(given: Input, tenant: str
 function showUsage(work: GuestCommandRuntime, report: UsageReport, { csv }: { readonly csv: boolean }): void {
   const cells = usageToCells(report.rows);
   work.print(report, csv ? cells.map((row) => row.join(',')) : alignCells(cells));
+  // `lost` nodes were declared permanently gone by an operator, whereas `missing` ones only failed to respond.
   if (report.lost.length > 0) {
     work.terminal.note(`the usage that lost nodes had counted is gone: ${report.lost.join(', ')}`);
   }
   if (report.missing.length > 0) throw new ClusterError('unavailable', missingToText(report.missing));
 }
 
+/** Pads the cells to columns. The first two, tenant and day, are aligned left, and the numbers right. */
 function alignCells(cells: readonly (readonly string[])[]): readonly string[] {
   const widths: number[] = [];
   for (const row of cells) for (const [at, cell] of row.entries()) widths[at] = Math.max(widths[at] ?? 0, cell.length);
@@ -122,6 +127,7 @@ function alignCells(cells: readonly (readonly string[])[]): readonly string[] {
 }
 
 function quotaToLine({ quota, unit, limit: max, used, node }: QuotaUse): string {
+  // `sizeToText` gives small sizes no unit, so add one.
   const toText = unit === 'bytes' ? (bytes: number): string => sizeToText(bytes).replace(/\d$/, '$& bytes') : String;
   const use = used === undefined ? '' : `${toText(used)} of `;
   return `${quota.padEnd(22)}${use}${toText(max)}${node === undefined ? '' : ` on node ${node}`}`;

@@ -67,6 +67,7 @@ export async function searchCluster(
   const sizes = new Map<string, number>();
   for (const { tenant, what, count, bytes, isShared } of answers.flatMap(({ answer }) => answer.counts)) {
     const has = counts.get(tenant) ?? {};
+    // `what` is the item type. Several nodes count the same shared items, so their counts must not be summed.
     has[what] = isShared ? Math.max(has[what] ?? 0, count) : (has[what] ?? 0) + count;
     counts.set(tenant, has);
     sizes.set(tenant, (sizes.get(tenant) ?? 0) + bytes);

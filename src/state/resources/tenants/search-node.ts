@@ -54,10 +54,12 @@ export async function searchNode(
   const search: TenantSearch = {
     tenants,
     includes: (tenant) => tenant !== undefined && tenants.has(tenant),
+    // A feature calls `own` for an item that only this node counts, and `shared` for one that others count too.
     own: createCollector(false),
     shared: createCollector(true),
     markIncomplete: (why) => void doubts.push(why),
   };
+  // Each feature that stores tenant data contributes one search function.
   const parts = await host.loadExtensions(tenantParts);
   await Promise.all(
     parts.map((part) => part(search).catch((error: unknown) => search.markIncomplete(withoutCode(errorText(error))))),

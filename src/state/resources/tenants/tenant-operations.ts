@@ -1,6 +1,7 @@
 /**
- * Declares the `scalebus tenant` commands for the lifecycle of a tenant, and their HTTP routes. Each `wire` describes
- * the RPC method that does the work on a node.
+ * Declares the `scalebus tenant` commands for the lifecycle of a tenant, and their HTTP routes. In each operation,
+ * `wire` describes the RPC method that does the work on a node, `right` is the required permission, and `audit` lists
+ * the input fields that the audit log records.
  */
 import { fields } from '../../../config/kinds.js';
 import { readField } from '../../../base/errors.js';
@@ -92,6 +93,9 @@ export const tenantOperations = [
   }),
 ];
 
+/**
+ * Formats a report: the tenant's item counts by type (`has`), and the reasons why they may be incomplete (`obstacles`).
+ */
 function reportToLines({ name: tenant, state, has, obstacles }: TenantReport): readonly string[] {
   return [
     `tenant ${tenant}: ${state}`,

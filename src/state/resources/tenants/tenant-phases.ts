@@ -1,7 +1,6 @@
 /**
  * Helpers for the lifecycle of tenants. The stored `tenant` resource has a `phase`, which is `suspended`, `removing`,
- * or undefined for an active tenant. Commands set the phase, and it is not part of the YAML. `known` is always the set
- * of stored resources.
+ * or undefined for an active tenant. Commands set the phase, and it is not part of the YAML.
  */
 import { ClusterError } from '../../../base/errors.js';
 import { optionError } from '../../../base/option-checks.js';

@@ -66,7 +66,10 @@ const searchTimeoutMs = 60_000;
 export class TenantRemover {
   readonly #deps: TenantDeps;
   readonly #removals = new Map<string, Removal>();
-  /** True once this node has started to register itself under `tenantNodesPath`. */
+  /**
+   * True once this node has started to register itself under `tenantNodesPath`. A removal waits for every node in that
+   * list, even an offline one, because its disk may have tenant data.
+   */
   #isRegistered = false;
 
   constructor(deps: TenantDeps) {
@@ -75,7 +78,7 @@ export class TenantRemover {
     healthOf(deps.host).addCheck(() => [...this.#removals.values()].flatMap(toWarnings));
   }
 
-  /** Handles a search request from another node. */
+  /** Handles a search request from another node. `doubts` lists the reasons why the counts may be incomplete. */
   async search({ tenants, revision }: TenantQuery): Promise<NodeSearchResult> {
     const early = tenants.flatMap((tenant) =>
       revision === undefined ? [] : (this.#findPendingWork(tenant, revision) ?? []),
@@ -114,6 +117,7 @@ export class TenantRemover {
     const { host } = this.#deps;
     this.#isRegistered = true;
     const { clock, logger } = host.parts;
+    // Retry until the node stops. `wake` ends a backoff delay early.
     const plan = {
       budget: 'registry',
       pause: backoff,
@@ -127,6 +131,7 @@ export class TenantRemover {
   async #run(removal: Removal): Promise<void> {
     const { host, mirror } = this.#deps;
     this.#removals.set(removal.tenant, removal);
+    // The backoff grows only while the number of remaining items stays the same.
     for (let idle = 0, lastCount = 0; this.#isActive(removal, mirror.log); idle += 1) {
       try {
         const count = await this.#removeHere(removal);
@@ -196,7 +201,9 @@ export class TenantRemover {
     for (let round = 0; round < 2; round += 1) {
       await this.#pause(0);
       const { counts, doubts, obstacles } = await searchCluster(host, { tenants: [tenant], revision }, searchTimeoutMs);
+      // Omit the short-lived `doubts` of nodes that did respond, which do not deserve a warning.
       removal.obstacles = obstacles.filter((one) => !doubts.includes(one));
+      // Stop if any data is left, or if the search may have missed some.
       if (counts.size + obstacles.length > 0) return;
     }
     const { changes } = await editor.erase(tenant, (log) => this.#isActive(removal, log));

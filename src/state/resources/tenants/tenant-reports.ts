@@ -32,7 +32,10 @@ const defaultDays = 31;
 /** Maximum number of rows in the response of one node. More would block its event loop. */
 const usageRowsMax = 40_000;
 
-/** The usage of one tenant or of all, summed over the nodes. */
+/**
+ * Returns the usage of one tenant or of all, summed over the nodes. `lost` names the nodes that an operator has
+ * declared permanently gone, and whose counts are therefore missing for good.
+ */
 export async function reportUsage(host: FeatureHost, request: UsageRequest): Promise<UsageReport> {
   const { name } = request;
   if (name !== undefined) checkName(name);
@@ -68,6 +71,7 @@ export async function reportQuotas(host: FeatureHost, name: string | undefined):
   const responses = await callTenantNodes(host, tenantWires.quotasHere, { name }, callTimeoutMs);
   const { quotas = {}, streamBytesMax, ruleBytesMax } = tenant;
   const limits: Readonly<Record<string, number | undefined>> = { ...quotas, streamBytesMax, ruleBytesMax };
+  // These quotas apply to each node separately, so report the node with the highest use.
   const nodeQuotas = Object.entries(limits).flatMap(([field, limit]): QuotaUse[] => {
     if (limit === undefined) return [];
     const uses = responses.answers.flatMap(({ node, answer: { [field]: used } }) =>
@@ -76,6 +80,7 @@ export async function reportQuotas(host: FeatureHost, name: string | undefined):
     const [highest] = uses.toSorted((left, right) => right.used - left.used);
     return [{ quota: toQuotaName(field), unit: field.endsWith('BytesMax') ? 'bytes' : 'count', limit, ...highest }];
   });
+  // Other features contribute the quotas that apply to the cluster as a whole.
   const clusterQuotas = await Promise.all((await host.loadExtensions(tenantQuotas)).map((find) => find(tenant)));
   return {
     rows: [...nodeQuotas, ...clusterQuotas.filter((one) => one !== undefined)],
@@ -85,6 +90,8 @@ export async function reportQuotas(host: FeatureHost, name: string | undefined):
 
 /** Returns a tenant's current use of its quotas on this node, keyed by the quota's field name. */
 export function readQuotasHere(host: FeatureHost, name: string): Readonly<Record<string, number>> {
+  // `owner` is the key under which the tenant's usage is counted. `heldKinds` are the things that it holds at a given
+  // moment, as opposed to rates.
   const { owner } = toTenantPayer({ name }, undefined);
   return Object.fromEntries(heldKinds.map((kind) => [quotaNames[kind], usageOf(host).countHeld(owner, kind)]));
 }
@@ -106,8 +113,9 @@ export async function reportAudit(host: FeatureHost, { name, search = '', limit 
 }
 
 /**
- * Lists the nodes that did not contribute to a report. The original error messages are omitted, because tenants read
- * this list and an error may contain an address.
+ * Lists the nodes that did not contribute to a report: offline ones (`away`), those whose call failed (`missing`), and
+ * those of an `older` release. The original error messages are omitted, because tenants read this list and an error may
+ * contain an address.
  */
 function listMissing({ away, missing, older }: TenantResponses<unknown>): readonly MissingNode[] {
   return [
@@ -117,6 +125,7 @@ function listMissing({ away, missing, older }: TenantResponses<unknown>): readon
   ];
 }
 
+/** Parses a day such as `2026-01-31`, and returns the time of its start in UTC. */
 function readDay(option: string, given: unknown): number {
   const timeMs = typeof given === 'string' ? textToTime(given) : undefined;
   if (timeMs !== undefined && toDay(timeMs) === given) return timeMs;

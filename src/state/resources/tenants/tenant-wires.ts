@@ -77,7 +77,8 @@ export interface AuditReport extends Rows<AuditEntry> {
 
 /**
  * The RPC methods behind the `scalebus tenant` commands. A *wire* is the typed descriptor of one method. `search` and
- * the methods that end in `Here` cover only the node that is called, and the others the whole cluster.
+ * the methods that end in `Here` cover only the node that is called, and the others the whole cluster. `findAble`
+ * selects the nodes that a caller may use during a rolling upgrade.
  */
 export const tenantWires = {
   list: { ...defineWire(service, 'tenants', call<undefined, readonly TenantRow[]>(idempotent)), findAble },

@@ -70,6 +70,7 @@ export class UsageLedger {
       row === undefined ? { table, key } : { table, key, value: textToBytes(JSON.stringify(row, [...figureNames])) },
     );
     try {
+      // `exempt` writes are accepted even when the store is full.
       storage?.state.write(changes, 'exempt');
       this.#unwritten.clear();
     } catch (error) {
@@ -99,8 +100,8 @@ export class UsageLedger {
   }
 
   /**
-   * Limits each tenant to `usageDaysMax` rows. Counting rows instead of comparing their age means that a clock that
-   * jumps far ahead deletes almost nothing.
+   * Limits each tenant to its newest `usageDaysMax` rows. It counts rows instead of comparing their age, because
+   * otherwise a clock that jumps far ahead would delete them all.
    */
   #dropOldDays(): void {
     for (const days of this.#rows.values()) {

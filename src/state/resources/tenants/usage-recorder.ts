@@ -28,6 +28,7 @@ export class UsageRecorder {
   readonly #deps: TenantDeps;
   readonly #errorLog: WarningLog;
   #cancelTimer: CancelTimer | undefined;
+  /** The hour, counted from the Unix epoch, of the last measurement. `undefined` makes the next save measure. */
   #measuredHour: number | undefined;
 
   constructor(deps: TenantDeps) {
@@ -69,8 +70,9 @@ export class UsageRecorder {
   }
 
   /**
-   * Measures the whole cluster if this node is the designated one, preferably a node with a data directory. A second
-   * measuring node is harmless, because only the peak counts.
+   * Measures the whole cluster, but only on one node: the first that has a data directory (and so is listed under
+   * `tenantNodesPath`), or else the first of all. If two nodes briefly both measure, that is harmless, because reports
+   * use the maximum of these figures, not the sum.
    */
   async #measure(): Promise<void> {
     const { host } = this.#deps;

@@ -1,9 +1,5 @@
 /**
- * Guards against a node that was started without the option `copies` by mistake. In a cluster with replication, an
- * acknowledged report is stored. Such a node would acknowledge reports without waiting for that, so its brokers and
- * gateways refuse clients.
- *
- * Two marks in the data directory survive a restart. `alone`: the node is new, and has not met a peer yet.
+ * Two flags (*marks*) in the data directory survive a restart. `alone`: the node is new, and has not met a peer yet.
  * `without-copies`: it was new when it met a peer with replication.
  */
 import { ClusterError } from '../../../base/errors.js';
@@ -40,7 +36,10 @@ export function detectMissingReplication(host: FeatureHost): void {
   }
   if (host.storage?.isNew !== true && !hasMark(host, 'alone')) return;
   const refusal = refusalOf(host);
-  /** Only peers with a lower epoch, which started earlier, count. At first that is all of them. */
+  /**
+   * A node's epoch orders it by its start. Only peers with an epoch below this one count, which at first is all of
+   * them.
+   */
   let beforeEpoch = Infinity;
   const check = (): void => {
     if (refusal.isRefused) return;
@@ -81,6 +80,7 @@ export function onClientsRefused(node: Pick<HostNode, 'parts'>, listener: (why: 
  */
 const watchLateJoin = perNode('late join', (host) => {
   const refusal = refusalOf(host);
+  // The fields that both health warnings share.
   const about = { subject: `option copies of ${host.name}`, message: `it ${cause}`, remedy };
   healthOf(host).addCheck(() => {
     if (refusal.isRefused) return [{ ...about, kind: 'stopped', message: `it takes no clients, because it ${cause}` }];

@@ -6,9 +6,9 @@ import type { StreamDefinition } from '../api.js';
 type Retained = Pick<StreamDefinition, 'retention' | 'whenFull' | 'partitions'>;
 
 /**
- * Describes the records that a change of the definition would delete, so that the user can be warned. `what` is the
- * noun for them in the descriptions. The returned `limits` are the previous ones, for one partition, which the grace
- * period keeps applying on disk so that the change can be undone.
+ * Describes the records that a change of a stream's definition would delete, so that the user can be warned. `what` is
+ * the noun for them in the descriptions. The returned `limits` are the previous ones, for one partition. They stay in
+ * force on disk for a grace period, so that the change can be undone.
  */
 export function findRetentionLoss(before: Retained, after: Retained, what = 'records'): DataLoss {
   const { texts } = limitsToLoss(toLimits(before, 1), toLimits(after, 1), {

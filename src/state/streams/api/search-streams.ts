@@ -27,10 +27,12 @@ export async function searchStreams(
   if (streams === undefined) return;
   const names = new Set([
     ...streams.parts.directory.names(),
+    // A strict stream, which prefers consistency to availability, is listed in the registry even if no node knows it.
     ...(await host.api(registry).children(strictStreamsPath)),
   ]);
   for (const name of names) {
     if (!search.includes(tenantOf(name))) continue;
+    // This node's directory may still list a stream that was removed while the node was offline.
     await streams.forgetRemoved(name);
     const isLeft =
       streams.definitionOf(name) !== undefined ||
@@ -53,8 +55,11 @@ export async function removeStream(host: FeatureHost, name: string): Promise<voi
   const { directory, sinks } = streams.parts;
   const keys = host.api(registry);
   const place = directory.find(name);
+  // No node is known to have the stream, so only its registry key can be left.
   if (place === undefined) return keys.delete(`${strictStreamsPath}/${name}`);
+  // A partition is removed through the whole stream (`group`) that it belongs to.
   const whole = partitionOf(place.definition)?.group ?? name;
+  // While the leader (`home`) is online, only it removes the stream.
   if (place.present) return place.home === host.name ? streams.remove(whole) : undefined;
   const isLost = streams.local?.holdsReplica(name) !== true && (await keys.get(lostNodePath(place.home))) !== undefined;
   if (!isLost) return streams.remove(whole);

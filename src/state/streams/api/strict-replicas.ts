@@ -1,7 +1,10 @@
 import { readField } from '../../../base/errors.js';
 import type { Registry } from '../../registry/api.js';
 
-/** Registry path with one child key for each strict stream, which lists its replicas. */
+/**
+ * Registry path with one child key for each strict stream, which lists its replicas. A *strict* stream prefers
+ * consistency to availability, and so elects its leader through the registry.
+ */
 export const strictStreamsPath = '/streams';
 
 /** The strict streams that list this node as their leader or as an in-sync replica. Rejects like `Registry.list`. */
@@ -12,6 +15,7 @@ export async function findStrictStreams(registry: Pick<Registry, 'list'>, node: 
     .map(({ path }) => path.slice(strictStreamsPath.length + 1));
 }
 
+/** Whether a stream's registry entry has the node as its leader (`home`), or among its in-sync replicas (`nodes`). */
 function listsNode(text: string, node: string): boolean {
   let entry: unknown;
   try {

@@ -66,6 +66,7 @@ export class IndexCapacity {
    */
   count(bytes: number): void {
     this.#bytes += bytes;
+    // After a shrink, lower the threshold, so that the next check still comes after one step of growth.
     if (bytes <= 0) this.#checkAtBytes = Math.min(this.#checkAtBytes, this.#bytes + this.#stepBytes);
     else if (this.#bytes > this.#checkAtBytes) this.#checkHeap();
   }
@@ -85,6 +86,7 @@ export class IndexCapacity {
     this.#clearWarnings.set(user, concerns.raise({ kind: 'at-risk', subject, message, remedy }));
   }
 
+  /** Evicts entries if the indexes exceed their share of the heap, or a smaller share while the heap is nearly full. */
   #checkHeap(): void {
     const heap = this.#parts.readHeap?.();
     // Evict only a small part at a time, so that each step is short.

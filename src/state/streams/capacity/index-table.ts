@@ -47,10 +47,12 @@ export class IndexTable<Value> implements CapacityUser {
   readonly #entries = new Map<string, Value>();
   #capacity: IndexCapacity | undefined;
   #bytes = 0;
+  /** A limit of its own, set by `release`. Until then only the shared budget limits the table. */
   #bytesMax = Infinity;
   /**
-   * Iterator at the oldest entry, cached only while every insertion advances it. A new iterator would have to skip all
-   * deleted entries again, and an idle one retains old memory.
+   * Iterator at the oldest entry, for a table at `sizeMax`, where each insertion deletes one. Creating a new iterator
+   * each time would have to skip all deleted entries again. An eviction drops it, because an idle iterator keeps the
+   * map's old memory alive.
    */
   #oldest: Iterator<[string, Value], undefined> | undefined;
 
@@ -76,6 +78,7 @@ export class IndexTable<Value> implements CapacityUser {
 
   /** Inserts an entry. The key MUST be new. */
   add(key: string, value: Value): void {
+    // Copy the key, because a substring would keep the whole string that it was cut from in memory.
     this.#entries.set(copyText(key), value);
     let bytes = this.#weigh(key, value);
     if (this.#entries.size > (this.#rules.sizeMax ?? Infinity)) {
@@ -116,8 +119,8 @@ export class IndexTable<Value> implements CapacityUser {
   }
 
   /**
-   * Returns the table's bytes to the shared capacity. The remaining readers can still use the entries, and a scan that
-   * is still running can add at most `evictionStepBytes`.
+   * Removes the table from the shared budget when its stream closes. Readers that are still running can use the
+   * entries, and a scan of the log that is still running can add at most `evictionStepBytes`.
    */
   release(): void {
     this.#capacity?.leave(this);
@@ -131,6 +134,7 @@ export class IndexTable<Value> implements CapacityUser {
   }
 
   #weigh(key: string, value: Value): number {
+    // An ASCII string takes one byte for each character. Assume two for any other.
     const keyBytes = utf8Length(key) === key.length ? key.length : 2 * key.length;
     return entryBytes + keyBytes + (this.#rules.weigh?.(value) ?? 0);
   }

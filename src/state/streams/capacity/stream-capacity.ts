@@ -12,8 +12,10 @@ import { checkTenantCapacity } from './tenant-capacity.js';
 type CapacityParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readHeap'>;
 
 /**
- * Estimated heap bytes of each part of a stream. For a stream that is stored on other nodes (`known`), a node holds
- * only the definition and the routes.
+ * Estimated heap bytes of each part of a stream. `stream` is the base cost of one with a replica on this node, and
+ * `known` that of one stored elsewhere, of which a node holds only the definition and the routes. A `source` is another
+ * stream whose records it collects. `edgeSource` is the lower cost of a source at an edge, or of one that another node
+ * collects.
  */
 const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeSource: 200 };
 /** Bytes reserved for the node names of the replicas, which the directory row of a replicated stream also contains. */
@@ -27,11 +29,12 @@ const replicaNamesBytes = 512;
 export class StreamCapacity {
   readonly #parts: CapacityParts;
   readonly #hasReplica: (name: string) => boolean;
+  /** The estimated heap bytes of each stream, by name. `#bytes` is their sum, plus the bytes reserved by `admit`. */
   readonly #weights = new Map<string, number>();
   #bytes = 0;
   /**
-   * Unsubscribes from the directory. The subscription starts with the first definition, because most nodes define no
-   * stream.
+   * Unsubscribes from the directory, this node's table of all streams in the cluster. The subscription starts with the
+   * first definition, because most nodes define no stream.
    */
   #unlisten: Unlisten | undefined;
 
@@ -48,7 +51,8 @@ export class StreamCapacity {
     this.#checkLength(name, definition);
     const heap = this.#parts.readHeap?.();
     if (heap === undefined) return store();
-    // Check again: `apply` checks all its documents before it stores the first one, so that check missed their sum.
+    // The resource check has tested the tenant's limit already. But `apply` checks all its documents before it stores
+    // the first one, so together they may still exceed it.
     checkTenantCapacity(this.#parts.directory, { name, topics: definition.topics ?? [] }, heap.limitBytes);
     this.#unlisten ??= this.#follow();
     const addedBytes = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
@@ -74,7 +78,8 @@ export class StreamCapacity {
   }
 
   /**
-   * Rejects a definition that is too large to announce. If it were stored, every later start of the node would fail.
+   * Rejects a definition that is too large for the stream's row in the directory, which is announced to other nodes. If
+   * it were stored, every later start of the node would fail.
    */
   #checkLength(name: string, definition: StreamDefinition): void {
     const { self: leader, clock } = this.#parts;
@@ -96,6 +101,7 @@ export class StreamCapacity {
     const place = directory.find(name);
     this.#bytes -= this.#weights.get(name) ?? 0;
     this.#weights.delete(name);
+    // `present` means that the stream's leader (`home`) is online.
     if (place?.present !== true) return;
     const bytes = weigh(place.definition, place.home === self || this.#hasReplica(name));
     this.#weights.set(name, bytes);
@@ -109,7 +115,7 @@ export class StreamCapacity {
  */
 function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
   let bytes = isHere ? costs.stream + weighPatterns(topics) : costs.known + costs.pattern * countPatterns(topics);
-  // The patterns of sources are not expanded.
+  // Unlike the stream's own patterns, those of a source are not expanded into their alternatives, so each counts once.
   for (const topic of sources.flatMap((source) => source.topics ?? [])) bytes += costs.pattern + topic.length;
   for (const { edge } of sources) bytes += isHere && edge === undefined ? costs.source : costs.edgeSource;
   return bytes;

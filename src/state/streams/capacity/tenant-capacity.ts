@@ -6,6 +6,7 @@ import { shareOfHeap } from '../../../base/heap-table.js';
 import type { StreamDefinition } from '../api.js';
 import type { StreamDirectory } from '../stream-directory.js';
 
+/** Cache of the heap bytes of each definition's patterns. */
 const weights = new WeakMap<StreamDefinition, number>();
 
 /** A stream with the topic patterns that its new definition requests. */

@@ -19,7 +19,7 @@ export function streamToLines(info: StreamInfo): readonly string[] {
   return [streamToLine(info), ...details.map((line) => `  ${line}`)];
 }
 
-/** Formats a stream as one line of a list. */
+/** Formats a stream as one line of a list. `copyNodes` are its in-sync followers, and `copy` is the first of them. */
 export function streamToLine({
   name,
   home: leader,
@@ -71,8 +71,8 @@ export function consumerToLine(consumer: ConsumerInfo): string {
 }
 
 /**
- * Formats the progress of the upload to the hub. While the hub is unreachable, the numbers are the last that this edge
- * knows, and the line says since when.
+ * Formats the progress of an edge's upload to its hub, the central cluster. While the hub is unreachable, the numbers
+ * are the last that this edge knows, and the line says since when.
  */
 function upstreamToLine({ target, waiting, waitingBytes, oldestMs, unknownSinceMs, stopped }: UpstreamInfo): string {
   const to = target === undefined ? 'to the hub' : `to ${pc.cyan(target)} of the hub`;

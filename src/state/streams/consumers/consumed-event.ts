@@ -46,9 +46,10 @@ export class ConsumedEvent implements Delivery {
   }
 
   /**
-   * Extends the `ackWait` deadline of an event every `renewMs`, so that it does not use up its attempts before the
-   * program has seen it. This ends after `maxMs`, or when the returned function is called. Pass that function true if
-   * the program takes the event, or false to hand it back for another member of the consumer.
+   * Keeps an event reserved while it waits in a buffer, by extending its `ackWait` deadline every `renewMs`. Otherwise
+   * it would use up its attempts before the program has seen it. This ends after `maxMs`, or when the returned function
+   * is called. Pass that function true if the program takes the event, or false to hand it back for another program
+   * that shares the consumer.
    */
   static hold(
     event: StreamEvent,
@@ -67,6 +68,7 @@ export class ConsumedEvent implements Delivery {
     });
     return (isTaken) => {
       cancel();
+      // `isStopping` hands the event back without counting the attempt.
       return isTaken ? undefined : settle({ kind: 'later', sequence, delayMs: 0, isStopping: true });
     };
   }

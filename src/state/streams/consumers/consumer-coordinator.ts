@@ -56,6 +56,7 @@ export interface ConsumerParts {
   readonly writeDeadLetter: DeadLetterWriter;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Raises the health warnings of this node. */
   readonly concerns: NodeHealth;
   readonly counts: StreamCounts;
   /** Called each time the consumer's state has been stored, so its position may have advanced. */
@@ -102,7 +103,10 @@ export class ConsumerCoordinator {
   #isRunScheduled = false;
   /** True if the state has changes that still have to be saved. */
   #isDirty = false;
-  /** True if the state table has a row with this consumer's notes (crash counts and remaining retry delays). */
+  /**
+   * True if the state table has a row with this consumer's *notes*: the crash counts and remaining retry delays of its
+   * open events.
+   */
   #hasNotes: boolean;
   /** True while deliveries wait for their attempts to be stored. */
   #isHolding = false;
@@ -111,6 +115,7 @@ export class ConsumerCoordinator {
   #storing = 0;
   /** Ends the wait of `finishDeliveries`. Once it is set, nothing more is delivered. */
   #onFinished: (() => void) | undefined;
+  /** A resettable timer that calls `#run` at the next retry or acknowledgement deadline. */
   readonly #alarm: Alarm;
   /**
    * Ends the pause that lasts while the position cannot be stored. Nothing is delivered during it, because each event
@@ -145,6 +150,7 @@ export class ConsumerCoordinator {
     const noted = parts.states.get(notesKey(parts.name));
     this.#hasNotes = noted !== undefined;
     const settings = parts.settings();
+    // `earlier` records the progress on topics that the consumer had before, so that their events are not repeated.
     const earlier = settings.earlier && new EarlierTopics(settings.earlier);
     const open = [...(earlier?.open ?? []), ...state.open];
     const notes = noted === undefined ? [] : bytesToNotes(noted, open, parts.clock.wallMs());
@@ -208,9 +214,9 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Adds a member with the options `given` of its program. `sink` receives its events. `takesTurns` is true if the
-   * member can run an event that is suspected of a crash while nothing else runs in its process, which earlier releases
-   * cannot.
+   * Adds a member, whose program has the options `given`. `sink` receives its events. `takesTurns` is true if the
+   * member supports *exclusive turns*, in which an event that is suspected of causing a crash runs while nothing else
+   * runs in its process. Earlier releases do not.
    */
   join(sink: MemberSink, given: ConsumerSettings, takesTurns: boolean): MemberPort {
     const removeOptions = this.#options.add(given);
@@ -226,6 +232,7 @@ export class ConsumerCoordinator {
       leave: (isSettled) => {
         if (!this.#members.delete(id)) return;
         removeOptions();
+        // If the program has settled all that it saw, the other events in flight never reached it, and cost no attempt.
         const unseen = isSettled === true ? this.#machine.listInFlight(id) : [];
         for (const sequence of unseen) this.#settleOne({ kind: 'later', sequence, isStopping: true }, id);
         this.#isDirty ||= this.#machine.listInFlight(id).length > 0;
@@ -249,6 +256,7 @@ export class ConsumerCoordinator {
    * would otherwise redeliver.
    */
   async finishDeliveries(timeoutMs: number): Promise<void> {
+    // Even without a wait, `#onFinished` must be set, because that is what suspends deliveries.
     if (this.#isFinished()) this.#onFinished = () => undefined;
     else await waitFor(this.#parts.clock, timeoutMs, (done) => void (this.#onFinished = done));
   }
@@ -324,6 +332,11 @@ export class ConsumerCoordinator {
     this.#scheduleRun();
   }
 
+  /**
+   * Passes one settlement to the machine: `working` extends the event's deadline, `later` retries it (or with
+   * `isStopping` hands it back without counting the attempt), `never` makes it a dead letter, and `done` finishes it,
+   * with `upTo` together with all earlier events.
+   */
   #settleOne(settlement: Settlement, member: number | undefined): void {
     const { sequence } = settlement;
     const machine = this.#machine;
@@ -425,6 +438,7 @@ export class ConsumerCoordinator {
     });
   }
 
+  /** Runs one round: expires deadlines, feeds events from the log to the machine, and sends its deliveries. */
   #run(): void {
     if (this.#onFinished !== undefined) {
       if (this.#isFinished()) this.#onFinished();
@@ -434,6 +448,7 @@ export class ConsumerCoordinator {
     const now = this.#now();
     this.#machine.tick(now, this.#effects);
     if (this.#reader.offer(this.#machine)) void this.#load();
+    // `deliver` returns true if the attempts must be stored before the events are sent.
     if (this.#machine.deliver(now, this.#effects)) void this.#storeAndSend();
     else this.#send();
   }
@@ -453,6 +468,7 @@ export class ConsumerCoordinator {
       // anyway.
     }
     this.#isHolding = false;
+    // The write has used up part of the deadlines of the buffered events, so restart them.
     for (const { records } of this.#members.values()) {
       for (const { sequence } of records) this.#machine.stillWorking(this.#now(), sequence);
     }
@@ -541,6 +557,7 @@ interface Member {
   attempts: number[];
 }
 
+/** Sends the buffered deliveries of a member in one message. */
 function flush(member: Member, machine: ConsumerMachine): void {
   const { records, attempts } = member;
   const [first] = records;

@@ -31,6 +31,10 @@ interface HandlerOptions {
   readonly isBuiltIn?: boolean;
 }
 
+/**
+ * Wraps a handler, so that it runs in the context that the event's headers carry, if the node propagates contexts. An
+ * event that was recorded at another edge (a remote site) is marked as foreign.
+ */
 function inContext(
   handle: (event: HandledEvent) => unknown,
   { stream: name, consumer: method }: ConsumerRequest,
@@ -48,8 +52,11 @@ function inContext(
 const weighedBytesMin = 1024;
 
 /**
- * Awaits the promise of one handler call at a time, and settles its event. Each waiter has a unique function name,
- * because an async stack trace shows only names and `awaitedBy` must identify the call.
+ * Awaits the promise of one handler call at a time, and settles its event.
+ *
+ * A handler may itself await the stop of the node, which must then not wait for that handler. Such a handler is
+ * recognized in an async stack trace, which shows only function names. So each waiter has a unique name; see
+ * `awaitedBy`.
  */
 type Waiter = (sequence: number, attempt: number, result: PromiseLike<unknown>, heapBytes: number) => Promise<void>;
 
@@ -60,9 +67,9 @@ let waiterCount = 0;
  * which reports the result to the stream's leader. The event is done if the handler succeeds, and is retried later if
  * it throws. A `MemberSession` is the connection to the leader.
  *
- * The credit of the session limits the concurrency, and is renewed when the leader has responded to a settlement.
- * Delivery also pauses while the values in running handlers exceed their share of the heap. After `stop`, events that
- * still arrive are handed back without counting as attempts.
+ * The leader sends only as many events as the session has requested (its *credit*), which limits the concurrency. Each
+ * settlement that the leader responds to renews one. Delivery also pauses while the values in running handlers exceed
+ * their share of the heap. After `stop`, events that still arrive are handed back without counting as attempts.
  */
 export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #handle: (event: HandledEvent) => unknown;
@@ -73,6 +80,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #clock: NodeStreamParts['clock'];
   readonly #latency: Latency | undefined;
   readonly #fields: { readonly stream: string; readonly consumer: string };
+  /** The node's set of running consumers, which a stopping node drains. */
   readonly #running: RunningConsumers | undefined;
   readonly #heapBytesMax: number;
   /** Heap bytes of the values that running handlers hold. */
@@ -84,6 +92,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #idleWaiters: Waiter[] = [];
   /** The names of the waiters whose running handler awaits the stop of the node. */
   readonly #awaitingStop = new Set<string>();
+  /** The latest batch of settlements. Those that share a promise of the session are in the same batch. */
   #group: SettledGroup | undefined;
   #stopped: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
@@ -108,6 +117,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     this.#session.request(concurrencyMax);
   }
 
+  /** The number of events that a stop must wait for. */
   get openCount(): number {
     return this.#open - this.#awaitingStop.size;
   }

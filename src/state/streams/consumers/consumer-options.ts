@@ -25,7 +25,10 @@ export interface ConsumerSettings extends Partial<ConsumerRules> {
  */
 export interface TopicProgress extends ConsumerState {
   readonly patterns: readonly string[];
-  /** Set if the entry only records where the consumer started. The consumer never had these topics. */
+  /**
+   * Set if the entry only records the sequence at which the consumer started, for topics that are added later. The
+   * consumer never had the topics in `patterns`.
+   */
   readonly isStart?: true;
 }
 
@@ -66,9 +69,9 @@ export function toRules(settings: ConsumerSettings): ConsumerRules {
 }
 
 /**
- * Completes the options of a program. An omitted option gets the value with which the consumer was created, so a
- * program means the same before a deploy and after its rollback. A program that omits `topics` may also be newer than
- * the current topics, so it gets both the original and the current ones.
+ * Fills in the options that a program omits. An omitted option gets the value with which the consumer was created, not
+ * the current one, so that a rollback of the program restores its old behavior. For omitted `topics` it is unknown
+ * whether the program is older or newer than the current ones, so it gets both the original and the current topics.
  */
 export function completeSettings(
   stored: StoredSettings,
@@ -85,7 +88,7 @@ export function matchesAllTopics(patterns: readonly string[] = allTopics): boole
   return patterns.some((pattern) => allTopics.includes(pattern));
 }
 
-/** Strips the history from the options. Its sequences are valid only in one log. */
+/** Strips the history from the options, because the sequences in it are meaningless in any other log. */
 export function withoutHistory({ first: _first, earlier: _earlier, ...settings }: StoredSettings): ConsumerSettings {
   return settings;
 }

@@ -48,6 +48,7 @@ export class ConsumerReader {
   readonly records: Map<number, OpenRecord> = new Map();
   readonly #log: Pick<Log, 'read'>;
   readonly #filter: TopicFilter | undefined;
+  /** The progress on topics that the consumer had before, if they have changed. */
   readonly #earlier: EarlierTopics | undefined;
   readonly #onGap: (gap: GapBatch) => void;
   readonly #heads = new RecordHeadReader();
@@ -97,6 +98,7 @@ export class ConsumerReader {
    * Offers the buffered events to the machine. Returns true if the machine needs more, so that `load` must be called.
    */
   offer(machine: ConsumerMachine): boolean {
+    // `wanted` is the number of further events that the machine accepts.
     while (machine.wanted > 0) {
       if (this.#batch === undefined && !this.#openBatch(machine)) return true;
       const batch = this.#batch;
@@ -136,6 +138,7 @@ export class ConsumerReader {
     }
   }
 
+  /** Moves to the next buffered batch, or skips a gap. Returns false if the buffer is empty. */
   #openBatch(machine: ConsumerMachine): boolean {
     const batch = this.#batches.shift();
     if (batch === undefined) return false;
@@ -154,13 +157,17 @@ export class ConsumerReader {
     const cursor = this.#cursor;
     const { sequence, valueEnd } = cursor;
     const attempt = this.#reopened.get(sequence);
+    // Skip the events that are finished: those before the stored position, or before an acknowledged sequence, unless
+    // they were open.
     if (sequence < this.#resumeAt && attempt === undefined) return;
     if (attempt !== undefined) this.#reopened.delete(sequence);
     if (sequence < machine.readPosition && attempt === undefined) return;
     if (this.#filter !== undefined && !this.#filter.matches(cursor.topic, sequence)) return;
+    // `findAttempt` returns `undefined` for an event that was finished while the consumer had other topics.
     const deliveries = attempt ?? (this.#earlier === undefined ? 0 : this.#earlier.findAttempt(cursor.topic, sequence));
     if (deliveries === undefined) return;
     const head = this.#heads.read(cursor.bytes, cursor.headersStart, cursor.valueStart);
+    // A record with `missed` is not an event. It marks a time in which the stream recorded nothing.
     if (head === undefined || head.missed !== undefined) return;
     this.records.set(sequence, { sequence, batch, start: cursor.recordStart, end: valueEnd });
     machine.offer(sequence, shortenKey(head.key ?? cursor.topic), deliveries);

@@ -60,6 +60,7 @@ export function findAddedTopics(known: StoredSettings, requested: readonly strin
   return matchesAllTopics(past) ? [] : requested.filter((pattern) => !past.includes(pattern));
 }
 
+/** Returns all patterns that the consumer has ever had: its original (`first`), earlier and current ones. */
 function listPastTopics(known: StoredSettings): readonly string[] {
   const earlier = (known.earlier ?? []).filter(({ isStart }) => isStart !== true);
   return [known.first ?? known, ...earlier, known].flatMap(({ patterns = allTopics }) => patterns);
@@ -96,6 +97,7 @@ export class EarlierTopics {
   }
 }
 
+/** Returns the lowest unfinished sequence. */
 function findFirstOpen({ position, open }: ConsumerState): number {
   return open[0]?.sequence ?? position;
 }

@@ -16,8 +16,8 @@ export interface LocalMember {
 }
 
 /**
- * Limit on both the wait for running handlers before a turn and the turn itself. A handler may be waiting for another
- * consumer on its node, which would deadlock.
+ * Limit on both the wait for running handlers before a turn and the turn itself. A running handler may be waiting for
+ * an event of another consumer on its node, which is paused, so an unlimited wait would deadlock.
  */
 const waitMsMax = 30_000;
 
@@ -56,6 +56,7 @@ export class ExclusiveTurns {
   release(member: LocalMember): void {
     if (!this.isHolding) return;
     this.#waiting.delete(member);
+    // The pause continues if another member has the turn or is waiting for one.
     if (member !== this.#running && (this.#running !== undefined || this.#waiting.size > 0)) return this.#check();
     this.#cancelTimer?.();
     this.#running = undefined;

@@ -18,6 +18,7 @@ export class MemberOptions {
   readonly #clock: Clock;
   readonly #known: () => ConsumerSettings;
   readonly #adopt: (given: ConsumerSettings) => void;
+  /** The options of each member, oldest first. They are wrapped, because two members may pass the same object. */
   readonly #members = new Set<{ readonly given: ConsumerSettings }>();
   readonly #alarm: Alarm;
   #heldUntilMs: number;

@@ -24,6 +24,7 @@ export interface SessionUser {
 
 /** Deliveries that have not been passed to the user yet, or only in part. */
 interface WaitingDeliveries {
+  /** The records of `batches` that remain to be decoded, in slices. `attempts` has the attempt number of each event. */
   readonly pieces: Iterator<readonly LogBatch[], undefined>;
   readonly attempts: Iterator<number, undefined>;
   readonly batches: readonly LogBatch[];
@@ -51,7 +52,10 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'invalid-value',
 ]);
 
-/** Maximum interval between `ackWait` renewals of events that are queued because of an exclusive turn. */
+/**
+ * Maximum interval at which the acknowledgement deadline (`ackWait`) is extended for events that are queued because of
+ * an exclusive turn.
+ */
 const renewMsMax = 1000;
 /** Minimum interval between two logged warnings of one member. */
 const warnAgainMs = 60_000;
@@ -73,6 +77,7 @@ export class MemberSession implements LocalMember {
   readonly #parts: NodeStreamParts;
   readonly #user: SessionUser;
   readonly #reader: EventReader;
+  /** The connection to the consumer at the leader. `undefined` while the session is not joined. */
   #port: MemberPort | undefined;
   /** Generation of the current join. Callbacks of an earlier join, and so of an earlier leader, are ignored. */
   #generation = 0;
@@ -138,6 +143,7 @@ export class MemberSession implements LocalMember {
       if (first.turn === 'needed' || (first.turn === undefined && turns.isHolding)) return this.#planRenewal();
       const chunk = first.pieces.next().value;
       if (chunk === undefined) this.#waiting.shift();
+      // `turnBytes` is what may be decoded in one turn of the event loop, which is unrelated to exclusive turns.
       else if (readingCapacity === undefined || countBytes(chunk) <= turnBytes) this.#pass(chunk, first.attempts);
       else void this.#passLarge(chunk, first, readingCapacity);
     }
@@ -175,10 +181,12 @@ export class MemberSession implements LocalMember {
 
   #countSettled(settlements: readonly Settlement[]): void {
     if (this.#open === 0) return;
+    // `working` only extends a deadline, and leaves the event unsettled.
     for (const { kind } of settlements) if (kind !== 'working' && this.#open > 0) this.#open -= 1;
     if (this.#open === 0) this.#parts.turns.onIdle(this);
   }
 
+  /** Has the leader store the attempt first, so that it counts even if the event crashes this process again. */
   async #beginTurn(): Promise<void> {
     const [first] = this.#waiting;
     const sequence = first?.batches[0]?.first;

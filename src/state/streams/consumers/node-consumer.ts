@@ -15,7 +15,10 @@ import type { NodeStreamParts } from '../stream-context.js';
 import { toStartPoint } from '../reading/start-point.js';
 import type { ConsumerRequest, Settlement, StreamHost } from '../stream-host.js';
 
-/** Implements the public `StreamConsumer` on any node, by forwarding to the leader of the stream. */
+/**
+ * Implements the public `StreamConsumer` on any node, by forwarding to the leader of the stream. `convert` validates
+ * and converts each event, if the stream was opened with a schema.
+ */
 export class NodeConsumer implements StreamConsumer {
   readonly name: string;
   readonly #request: ConsumerRequest;
@@ -27,6 +30,7 @@ export class NodeConsumer implements StreamConsumer {
     this.#request = request;
     this.#parts = parts;
     this.#convert = convert;
+    // Makes RxJS close the iterator when a subscription to this consumer ends.
     closeOnUnsubscribe(this);
   }
 
@@ -35,6 +39,7 @@ export class NodeConsumer implements StreamConsumer {
     if (onError !== undefined) checkFunction('onError', onError);
     checkFunction('the handler of a consumer', handle);
     checkInteger('concurrencyMax', concurrencyMax, 1, 100_000);
+    // Built-in features mark their handlers with this symbol.
     const isBuiltIn = builtIn in options;
     const convert = this.#convert;
     const run = convert === undefined ? handle : (event: HandledEvent) => handle(Object.assign(event, convert(event)));
@@ -51,6 +56,7 @@ export class NodeConsumer implements StreamConsumer {
   async acknowledge(upTo: number): Promise<void> {
     checkInteger('upTo', upTo, 0, Number.MAX_SAFE_INTEGER);
     await this.#host().acknowledge(this.#request, upTo);
+    // Loops on this node need not wait for the acknowledged events when the node stops.
     const { bus } = this.#parts;
     const running = bus === undefined ? [] : consumersOf(bus).all;
     for (const one of running) one.acknowledged?.(this.#request.stream, this.name, upTo);
@@ -115,6 +121,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   readonly #logger: NodeStreamParts['logger'];
   readonly #clock: NodeStreamParts['clock'];
   readonly #session: MemberSession;
+  /** The node's set of running consumers, which a stopping node drains. */
   readonly #running: RunningConsumers | undefined;
   readonly #events: Delivery[] = [];
   #waiting:
@@ -127,8 +134,8 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   #isClosed = false;
   #isDraining = false;
   /**
-   * Sequences that the program has received and not settled, with the start time of their `ackWait`. There may be many,
-   * because RxJS requests the next event immediately.
+   * Sequences that the program has received and not settled, with the time at which their acknowledgement timeout
+   * (`ackWait`) began. There may be many, because RxJS requests the next event immediately.
    */
   readonly #unsettled = new BoundedMap<number, number>(unsettledMax);
   #lastGiven: number | undefined;
@@ -231,6 +238,9 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
     }
   }
 
+  /**
+   * Leaves the consumer once the iterator is closed. While the node drains, it first waits for the unsettled events.
+   */
   #onProgress(): void {
     this.#running?.onProgress?.();
     if (!this.#isClosed || (this.#isDraining && this.openCount > 0)) return;

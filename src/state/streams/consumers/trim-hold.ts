@@ -4,13 +4,14 @@ import { Alarm } from '../../../base/time/alarm.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 
 /**
- * Key of the row that exists while the hold lasts, so that a restarted leader does not trim either. No consumer can
- * have this name.
+ * Key of the row that exists while trimming is suspended (a *hold*), so that a restarted leader does not trim either.
+ * The table's other keys are consumer names, and this is not a valid one.
  */
 export const trimHoldKey = '$hold';
 
 /**
- * Duration of a hold. A waiting program renews it twice a second, and this is long enough for the program to restart.
+ * Duration of a hold. The new program renews it with each attempt to join, twice a second, and this is long enough for
+ * that program to restart.
  */
 const holdMs = 60_000;
 

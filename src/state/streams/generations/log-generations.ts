@@ -8,8 +8,8 @@ import type { StateStore } from '../../../io/storage/state-store.js';
  */
 export interface LogGeneration {
   /**
-   * Random, so that two copies of one disk continue with different generations. Records of an earlier release have the
-   * id of the log.
+   * Random, so that two clones of one disk continue with different generations. Records that an earlier release wrote,
+   * without generations, count as one generation with the id of the log.
    */
   readonly id: string;
   readonly first: number;
@@ -32,8 +32,8 @@ interface GenerationsParts {
 /** Key of the row with the generations. No consumer can have this name. */
 const generationsKey = '$lives';
 /**
- * Maximum number of stored generations. The oldest retained one absorbs the records of those before it, so a collecting
- * stream that is further behind gets some of them twice.
+ * Maximum number of stored generations. The records of dropped ones count as part of the oldest retained one. Another
+ * stream that collects this one, and is still that far behind, then gets some of them twice.
  */
 const generationsMax = 1000;
 
@@ -106,8 +106,8 @@ export class LogGenerations {
   }
 
   /**
-   * Writes the row a second time, into a later batch of the state store. If corruption destroyed it, other streams
-   * would collect the records again.
+   * Writes the row a second time, into a later batch of the state store, so that it survives the corruption of one
+   * batch. Without the row, other streams would collect the records again.
    */
   #repeat(): void {
     if (!this.isPending) return;
@@ -133,7 +133,10 @@ export function singleGeneration(log: string): readonly LogGeneration[] {
   return [{ id: log, first: 1 }];
 }
 
-/** The first sequence at which two disks of one log may have different records. */
+/**
+ * Returns the first sequence at which two copies of one log may have different records. That is the end of the last
+ * generation that both have, in whichever copy it ends first. It is 1 if they share none.
+ */
 export function findGenerationFork(left: readonly LogGeneration[], right: readonly LogGeneration[]): number {
   const ends = new Map(right.map(({ id }, index) => [id, right[index + 1]?.first ?? Infinity]));
   return left.reduce((fork, { id }, index) => {

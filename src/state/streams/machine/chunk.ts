@@ -32,6 +32,7 @@ export function chunkToBytes({ batches, next }: Chunk): Uint8Array {
       continue;
     }
     writer.varint(batch.count);
+    // `life` identifies the opening of the log during which the batch was written.
     writer.varint(batch.life);
     writer.varint(batch.timeMs);
     writer.block(batch.body);

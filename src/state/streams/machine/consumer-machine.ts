@@ -46,7 +46,7 @@ export interface WorkNote extends OpenWork {
   readonly restMs: number;
 }
 
-/** The stored context with which a leader opens a consumer. */
+/** What a leader knows when it opens a consumer: the time, the stored notes, and the end of the stream. */
 export interface ConsumerPast {
   readonly now: number;
   readonly notes: readonly WorkNote[];
@@ -100,15 +100,17 @@ export class ConsumerMachine {
   readonly #openedAtMs: number;
   readonly #pastEnd: number;
   /**
-   * How many more events from before the opening get `isStoredFirst`, which stores each attempt before its delivery in
-   * case the handler crashes the leader's process. Each start of the leader thus either gets this far into the stream,
-   * or counts the attempt of the event that crashes it.
+   * How many more events from before the opening get `isStoredFirst`. One of those may have crashed the previous
+   * process of the leader, so each of its attempts is stored before the delivery. That costs a write, hence the limit.
+   * It still guarantees progress: each start of the leader either gets past this many events, or counts an attempt of
+   * the one that crashes it.
    */
   #storedFirstLeft: number;
   /** False while no event needs a note, which lets `notes` skip its scan. */
   #mayHaveNotes = false;
   /** The newest unfinished event of each key. */
   readonly #lastOfKey = new Map<string, WorkItem>();
+  /** The *credit* of each member: how many more events it has requested. */
   readonly #credits = new Map<number, number>();
   /** Members with credit, in round-robin order. */
   #ready: number[] = [];
@@ -216,6 +218,7 @@ export class ConsumerMachine {
     this.#lastOfKey.set(key, item);
     const restMs = sequence < this.#pastEnd ? this.#restore(item) : 0;
     if (before !== undefined) {
+      // `follower` links each event to the next one of its key.
       before.follower = item;
       item.state = 'behind';
     } else if (restMs > 0) this.#delay(item, this.#openedAtMs + restMs);
@@ -264,14 +267,17 @@ export class ConsumerMachine {
     this.#ready = this.#ready.filter((one) => one !== member);
     const items = this.listInFlight(member).flatMap((sequence) => this.#bySequence.get(sequence) ?? []);
     const takesTurns = this.#turnMembers.delete(member);
+    // A member of an earlier release has no exclusive turns, so its event counts as isolated if it was the only one.
     const wasIsolated = takesTurns ? this.#isolated.has(member) : items.length === 1;
     for (const item of items) {
+      // The event was still waiting for its turn, so no handler has seen it.
       if (item.needsTurn) {
         this.giveBack(item.sequence, member);
         continue;
       }
       item.crashes += 1;
       this.#mayHaveNotes = true;
+      // An event that was not isolated may be innocent, so it keeps at least one attempt.
       if (!wasIsolated) item.attempt = Math.min(item.attempt, this.#rules.attemptsMax - 1);
       this.#redeliver(now, item, { delayMs: 0, reason: 'its consumer left' }, out);
     }
@@ -370,7 +376,8 @@ export class ConsumerMachine {
   /** Handles expired acknowledgement deadlines and retry delays. */
   tick(now: number, out: ConsumerEffects): void {
     for (let item = this.#flights.first; item !== undefined && item.dueMs <= now; item = this.#flights.first) {
-      // The member has survived the isolated event. It may be a program that acknowledges only full batches.
+      // The member did not crash, so the isolated event is no longer a suspect. A timeout is normal for a program that
+      // acknowledges only full batches.
       if (this.#isolated.has(item.member)) item.crashes = 0;
       this.#redeliver(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
     }

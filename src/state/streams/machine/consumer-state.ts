@@ -16,6 +16,7 @@ export function consumerStateToBytes({ position, open }: ConsumerState): Uint8Ar
   writer.varint(open.length);
   let last = 0;
   for (const { sequence, attempt } of open) {
+    // Sequences are stored as differences, which keeps the varints short.
     writer.varint(sequence - last);
     writer.varint(attempt);
     last = sequence;
@@ -58,8 +59,9 @@ export function notesToBytes(notes: readonly WorkNote[], wallMs: number): Uint8A
 }
 
 /**
- * Decodes the notes that still match the open events, because an earlier release may have changed the state without
- * them. A clock that was set back does not lengthen a delay. Unreadable notes are ignored, which only makes events come
+ * Decodes the notes, and subtracts the time since they were stored from their retry delays (`restMs`). A clock that was
+ * set back does not lengthen a delay. A note is dropped unless it matches an open event, because an earlier release may
+ * have changed the state without updating the notes. Unreadable notes are ignored, which only makes retries come
  * sooner.
  */
 export function bytesToNotes(bytes: Uint8Array, open: readonly OpenWork[], wallMs: number): readonly WorkNote[] {

@@ -20,6 +20,7 @@ import {
 /** A record that has no sequence yet. */
 export interface NewRecord {
   readonly topic: string;
+  /** The metadata of the record, such as its id, key and headers. */
   readonly head: RecordHead;
   /** The encoded value. */
   readonly value: Uint8Array;

@@ -1,7 +1,7 @@
 /**
- * Balances the partitions of one stream over the nodes. All leaders compute the same next move from the same directory,
- * so only one partition moves at a time, without a coordinator. Each move lowers the sum of the squared counts, or
- * shortens the path to such a move, so the process terminates.
+ * Balances the partitions of one stream over the nodes. All leaders compute the same next move from the same shared
+ * view of the cluster, so only one partition moves at a time, without a coordinator. The process terminates, because
+ * each move either lowers the sum of the squared partition counts of the nodes, or shortens the path to such a move.
  */
 
 /** The nodes that have one partition. */
@@ -37,7 +37,11 @@ export function findPartitionMove(
   return findLeaderMove(partitions, nodes) ?? findFollowerMove(partitions, nodes, domains);
 }
 
-/** A breadth-first search for an augmenting path, from a node that leads many partitions to one that leads two fewer. Its last step is made first. */
+/**
+ * Finds a leadership transfer that helps to balance the leaders. A partition can pass only to one of its followers, so
+ * relieving a busy node may take a chain of transfers. This searches breadth-first for a chain that ends at a node
+ * which leads at least two fewer partitions than its start, and returns the last transfer of that chain.
+ */
 function findLeaderMove(partitions: readonly PartitionReplicas[], nodes: readonly string[]): PartitionMove | undefined {
   const counts = countByNode(nodes, (node) => partitions.filter(({ leader }) => leader === node).length);
   for (const [start, sourceCount] of counts) {
@@ -56,7 +60,7 @@ function findLeaderMove(partitions: readonly PartitionReplicas[], nodes: readonl
 
 /**
  * Finds a follower to move to a node with at least two fewer replicas. A move never reduces a partition's number of
- * zones or hosts, because its leader would then choose another replica again.
+ * zones or hosts, because the partition's leader would then replace that follower again.
  */
 function findFollowerMove(
   partitions: readonly PartitionReplicas[],
@@ -68,6 +72,7 @@ function findFollowerMove(
   for (const [from, sourceCount] of counts) {
     for (const [to] of counts.filter(([, count]) => count <= sourceCount - 2).toReversed()) {
       const index = replicas.findIndex((before) => {
+        // Index 0 is the leader, which is not moved here.
         if (before.indexOf(from) < 1 || before.includes(to)) return false;
         const after = before.with(before.indexOf(from), to);
         return domains.every((domainOf) => countDomains(after, domainOf) >= countDomains(before, domainOf));

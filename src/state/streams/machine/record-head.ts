@@ -10,7 +10,7 @@ export interface RecordHead {
   readonly source: string;
   readonly id: string | undefined;
   readonly key: string | undefined;
-  /** The edge that first recorded the event. */
+  /** The edge (a remote site that uploads to this cluster) that first recorded the event. */
   readonly edge: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
   /** Set if the record is not an event but marks a period in which the leader missed events. */
@@ -79,7 +79,10 @@ export function readRecordHead(bytes: Uint8Array, start: number, end: number): R
   return reader.ok && reader.remaining === 0 ? { source, id, key, edge, headers, missed } : undefined;
 }
 
-/** Like `readRecordHead`, but decodes only heads with `missed`. All events get one shared empty head. */
+/**
+ * Like `readRecordHead`, for readers that only look for gap markers: it decodes only heads with `missed`, and returns
+ * one shared empty head for all ordinary events.
+ */
 export function readMissedHead(bytes: Uint8Array, start: number, end: number): RecordHead | undefined {
   return start < end && ((bytes[start] ?? 0) & flagMissed) === 0 ? emptyHead : readRecordHead(bytes, start, end);
 }

@@ -23,9 +23,13 @@ import {
 const termsMax = 64;
 const idLength = 8;
 
+/** A term in a tombstone: its shortened id, its number, the sequence of its first record, and its leader. */
 type NotedTerm = readonly [id: string, number: number, first: number, leader: string];
 
-/** The encoded history. `isReplica` is 1 if the receipts of the last term needed the removing node. */
+/**
+ * The encoded history. `isReplica` is 1 if the removing node was a replica in the last term, so that no record of that
+ * term was acknowledged without it.
+ */
 type NotedHistory = readonly [isReplica: 0 | 1, ...terms: NotedTerm[]];
 
 /** Encodes terms as the string for `Removal.history`. */
@@ -52,11 +56,13 @@ export function hasUnseenRecords(
   if (seen === undefined || oldest === undefined) return undefined;
   const own = { terms: terms.map((term) => Object.assign({}, term, { id: shortenId(term.id) })), next };
   const last = findTerm(terms, next - 1);
+  // The *fork* is the first sequence at which the two logs differ. The replica's records from there on are its tail.
   const fork = findFork(own, seen);
   if (last === undefined || fork >= next) return false;
   if (last.number < oldest.number) return undefined;
-  // A term without records counts too: it confirms the records that were waiting, and the `confirmed` mark is stored
-  // only seconds later.
+  // The tail may have been acknowledged unless the terms prove otherwise, or if it is known to be confirmed. A later
+  // term without records of its own counts too: its start confirms the records that were waiting, although the
+  // `confirmed` mark is stored only seconds later.
   return !isTailUnconfirmed(own, seen) || fork < findConfirmedEnd({ terms, next }, confirmed);
 }
 
@@ -75,8 +81,8 @@ function shortenId(id: string): string {
 }
 
 /**
- * Decodes the log of the removing node. If receipts needed that node, it had every acknowledged record of the last
- * term, so `next` is infinite. Otherwise it is assumed to have had none of them.
+ * Decodes the log of the removing node, whose end is not stored. If that node was a replica in the last term, it had
+ * every acknowledged record of that term, so `next` is infinite. Otherwise it is assumed to have had none of them.
  */
 function readHistory(text: string): TermHistory | undefined {
   const parsed: unknown = JSON.parse(text);

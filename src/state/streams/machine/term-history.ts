@@ -58,8 +58,9 @@ export function findFork(left: TermHistory, right: TermHistory): number {
 }
 
 /**
- * Restores terms that a node has lost through corruption, by appending the leader's next terms in which the node took
- * part. It stored those terms before their records, so if it has such records, only the terms were lost.
+ * Returns the history of `own`, with the terms that it has lost through corruption taken from the leader's history.
+ * These are the leader's next terms, for as long as the node took part in them. That is safe, because a node stores a
+ * term before its records: if it has such records, it has lost only the terms.
  */
 export function restoreLostTerms(own: Candidate, leader: TermHistory): TermHistory {
   const index = leader.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
@@ -69,14 +70,15 @@ export function restoreLostTerms(own: Candidate, leader: TermHistory): TermHisto
   return { terms: [...own.terms, ...(end === -1 ? later : later.slice(0, end))], next: own.next };
 }
 
+/** Returns the sequence after the node's last record of the term at `index`. */
 function endOf({ terms, next }: TermHistory, index: number): number {
   return Math.min(next, terms[index + 1]?.first ?? next);
 }
 
 /**
- * True if the records that only `own` has were never acknowledged. That is certain if each receipt needed several
- * nodes, and one of those began the next term without the records. It requires that all replicas sync before they
- * respond.
+ * True if the records that only `own` has were never acknowledged. That is certain if its last term had followers, and
+ * the leader of the next term was one of that term's replicas: each receipt needed that node, which does not have the
+ * records. This requires that all replicas sync before they respond.
  */
 export function isTailUnconfirmed(own: TermHistory, leader: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
@@ -86,15 +88,18 @@ export function isTailUnconfirmed(own: TermHistory, leader: TermHistory): boolea
 }
 
 /**
- * True if the leader's disk has lost records, or may have. It is certain if the leader continued without one of its own
- * terms or records, because its follower got those only after the leader had stored them.
+ * True if the tail of `own` may consist of records that the leader once had and has lost from its disk. A follower gets
+ * records only after its leader has stored them. So the loss is certain if that same leader has continued without a
+ * term or records that it had sent to `own`.
  */
 export function hasLeaderLostTail(own: Candidate, leader: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
   const isNew = ({ id }: Term): boolean => !own.terms.some((term) => term.id === id);
   if (leader.terms.some((term) => term.isDoubtful === true && term.first < own.next && isNew(term))) return true;
   if (last === undefined || !followersOfTerm(last).includes(own.node)) return false;
-  // The other replica of a term may take over before it has learned of that term.
+  // The leader's history does not have the last term of `own`. With a single follower, that means a loss. With more,
+  // another follower may have taken over before it learned of that term, so it is a loss only if the same node still
+  // led the next term.
   if (!leader.terms.some(({ id }) => id === last.id)) {
     return last.others === undefined || leader.terms.find(isNew)?.home === last.home;
   }
@@ -109,8 +114,8 @@ export interface ConfirmedMark {
 }
 
 /**
- * The sequence before which a node's records are known to be confirmed. A mark does not apply to records that have
- * replaced the marked ones.
+ * Returns the sequence before which a node's records are known to be confirmed, or 0 if none are. The mark counts only
+ * up to the end of its term, because later records may have replaced those that it was set for.
  */
 export function findConfirmedEnd(history: TermHistory, mark: ConfirmedMark | undefined): number {
   const index = history.terms.findIndex(({ id }) => id === mark?.term);

@@ -33,7 +33,7 @@ export interface WorkItem {
    * - `finished`: is no longer in any list.
    */
   state: 'queued' | 'behind' | 'flying' | 'resting' | 'burying' | 'finished';
-  /** The member that has the event, while it is `flying`. */
+  /** The member that has the event, while it is `flying`. -1 before the first delivery. */
   member: number;
   /** The deadline of the state `flying` or `resting`. */
   dueMs: number;

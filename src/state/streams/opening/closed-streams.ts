@@ -25,7 +25,8 @@ interface Waiting {
 
 const retryMs = 2000;
 /**
- * How long `whenDeleted` waits. The storage accepts writes within 5 s after space is freed, and the next retry follows.
+ * How long `whenDeleted` waits. After a full disk, the storage accepts writes again within 5 s of the files being
+ * deleted, and the rows are deleted by the next retry.
  */
 const capacityWaitMs = 5000 + retryMs;
 
@@ -35,6 +36,7 @@ const capacityWaitMs = 5000 + retryMs;
  * in the state store, and a tombstone lets it resume after a restart.
  */
 export class ClosedStreams {
+  /** The removed streams that the registry may still list as receivers of device reports. */
   readonly listed: ListedRemovals;
   readonly #parts: ClosedStreamsParts;
   readonly #waiting = new Map<string, Waiting>();
@@ -52,8 +54,8 @@ export class ClosedStreams {
   }
 
   /**
-   * Replaces all rows of an unreplicated stream with a tombstone. If the disk refuses, the rows stay until the files
-   * are gone, so that no new stream inherits the files.
+   * Replaces all rows of an unreplicated stream with a tombstone. If that write fails, the rows stay until the files
+   * are deleted, so that no new stream with this name inherits the files.
    */
   noteRemoval(name: string, logId: string): void {
     const { store, logger } = this.#parts;
@@ -103,6 +105,7 @@ export class ClosedStreams {
    * Settles like the attempt `first`. If that fails, the failure is reported, and `retry` is retried until it resolves.
    */
   async finish(name: string, goal: Goal, first: Promise<unknown>, retry: () => Promise<unknown>): Promise<void> {
+    // `storedOrUnknown` marks a failure as one after which the change may still take effect.
     await storedOrUnknown(first).catch((error: unknown) => {
       this.#retry(name, goal, error, retry);
       throw error;
@@ -146,6 +149,7 @@ export class ClosedStreams {
   }
 
   #listDeletions(key: string): readonly StateChange[] {
+    // These tables have the definitions of unreplicated streams, those of replicated ones, and the tombstones.
     const rows = [streamsTable, heldTable, this.#removals.name].map((table) => ({ table, key }));
     return [...listStateDeletions(this.#parts.store, key), ...rows];
   }
@@ -156,6 +160,7 @@ export class ClosedStreams {
    */
   async #isRemovedLog(name: string, logId: string): Promise<boolean> {
     const { logs, store } = this.#parts;
+    // `damageId` is set only if the store has ever been found corrupt.
     if (store.damageId === undefined) return true;
     const log = await logs.open(logName(name));
     await Promise.allSettled([log.close()]);

@@ -19,8 +19,8 @@ export class ListedRemovals {
   }
 
   /**
-   * Called before the removal, so a row alone does not prove one. Also deletes the rows whose registry entries are
-   * gone.
+   * Records that a stream is about to be removed. The removal may still fail, so a row alone does not prove it. Also
+   * deletes the rows of streams that the registry no longer lists.
    */
   add(stream: string, id: string): void {
     const sinks = this.#sinks;

@@ -22,13 +22,15 @@ export class LostDefinitions {
   /** Searches for logs that no stream of this node uses. Each is tracked until its stream has a leader. */
   async find(isUsed: (stream: string) => boolean): Promise<void> {
     const { self, store, logs, directory } = this.#parts;
-    // If the store is intact, such a log is a leftover of a removal.
+    // If the store was never corrupt (it has no `damageId`), such a log is a leftover of a removal.
     if (store.damageId === undefined) return;
     const prefix = logName('');
     for (const log of await logs.list()) {
       const name = log.slice(prefix.length);
       if (!log.startsWith(prefix) || isUsed(name)) continue;
       const place = directory.find(name);
+      // The log is ours unless the directory shows that another node leads the stream (`home`), or that it is
+      // replicated (it has a `term`).
       if (place === undefined || (place.home === self && place.term === undefined)) this.#add(name);
     }
     if (this.#streams.size > 0) this.#unlisten = directory.listen((name) => this.#check(name));
@@ -44,7 +46,7 @@ export class LostDefinitions {
 
   #add(name: string): void {
     const { directory, concerns, logger } = this.#parts;
-    // `define` does not create a stream whose leader this node still remembers.
+    // `define` would not create a stream for which the directory still has a leader, so remove that entry.
     directory.forgetLeader(name);
     logger.error('the records of a stream are here, but its definition is lost', { stream: name });
     const clear = concerns.raise({

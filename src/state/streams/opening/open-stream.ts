@@ -29,8 +29,9 @@ export async function openStream(
     // Without a graceful shutdown, the time of the newest record is the best estimate of when recording stopped.
     const sinceMs = stoppedMs ?? (leader.definition.topics === undefined ? undefined : await findLastTime(leader.log));
     stream = new HostedStream(leader, parts, bury);
-    // Positions that were corrected after a loss must be durable before new records arrive. Otherwise do not wait,
-    // because a full disk must not prevent the start.
+    // After a power failure, the positions of consumers can lie beyond the end of the log, and were just corrected.
+    // That must be durable before new records reuse those sequences. Otherwise do not wait, because a full disk must
+    // not prevent the start.
     if (stream.hasCorrected) await parts.store.stored();
     if (isStopped()) throw new ClusterError('unavailable', `node ${parts.self}, the leader of this stream, stops`);
     if (sinceMs !== undefined) stream.missedSince(sinceMs);
@@ -38,7 +39,7 @@ export async function openStream(
   } catch (error) {
     stream?.retire(ClusterError.from(error, 'internal'));
     leader.release();
-    // The caller gets the first error.
+    // Ignore a failure to close, so that the caller gets the original error.
     await Promise.allSettled([leader.log.close()]);
     throw error;
   }

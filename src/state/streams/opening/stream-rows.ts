@@ -26,7 +26,10 @@ export function writeRow(rows: StateTable, name: string, stored: StoredStream): 
   rows.put(name, textToBytes(JSON.stringify(stored)));
 }
 
-/** Like `writeRow`, but only logs a failure. For a change of `stoppedMs` alone, which the stream can do without. */
+/**
+ * Like `writeRow`, but only logs a failure. Use it to change only `stoppedMs`: without that, the gap that is recorded
+ * at the next start merely begins too early.
+ */
 export function tryWriteRow(rows: StateTable, name: string, stored: StoredStream, logger: Logger): void {
   try {
     writeRow(rows, name, stored);
@@ -42,7 +45,9 @@ export function findRow(rows: StateTable, name: string): StoredStream | undefine
   return isRow(row) ? row : undefined;
 }
 
-/** All consumers and positions of a stream. */
+/**
+ * Returns the rows with a stream's consumer options, consumer positions, and positions in the logs that it collects.
+ */
 export function readStreamState(store: StateStore, stream: string): readonly StateChange[] {
   return [`consumers/${stream}`, `positions/${stream}`, `origins/${stream}`].flatMap((table) => {
     return Array.from(store.table(table).entries(), ([key, value]) => ({ table, key, value }));

@@ -26,6 +26,7 @@ interface Waiting<Item> {
 export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   readonly #sources: readonly AsyncIterator<Item>[];
   readonly #rules: MergeRules<Item>;
+  /** The sources that have no buffered item and no `next` in progress. */
   readonly #idle: AsyncIterator<Item>[];
   readonly #waiting: Waiting<Item>[] = [];
   /** Number of sources with a `next` or a release in progress. */
@@ -73,8 +74,8 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   }
 
   /**
-   * Releases an item, and reads its source again only afterwards, because a consumer loses its credit when it hands an
-   * event back.
+   * Releases an item, and requests the next one from its source only afterwards. Handing an event back cancels a
+   * consumer's outstanding requests, so an earlier request would be lost.
    */
   async #giveBack({ source, release }: Waiting<Item>): Promise<void> {
     this.#pendingCount += 1;

@@ -1,6 +1,7 @@
 /**
- * A partitioned stream has no sequences of its own. Where an ordinary stream reports a sequence, it reports the number
- * of records in all partitions, plus 1.
+ * Combines the `info` of a stream's partitions, each of which is an ordinary stream with its own sequences. The whole
+ * stream has no sequences. Where an ordinary stream reports one, it reports 1 plus the number of records before that
+ * point in all partitions.
  */
 import { ClusterError, readField } from '../../../base/errors.js';
 import { partitionName } from '../../../base/partition.js';
@@ -20,6 +21,7 @@ export function checkNoSequence(stream: string, from: unknown): void {
 /** Aggregates the `StreamInfo` of all partitions. */
 export function sumStreams(name: string, partitions: readonly StreamInfo[]): StreamInfo {
   const unavailable = partitions.find(({ available }) => !available);
+  // `home` is the leader. It is empty for a partition that this node does not know, which has no definition either.
   const { home = '', definition = {} } = partitions.find((one) => one.home !== '') ?? {};
   if (unavailable !== undefined) return { name, home: unavailable.home, available: false, definition, partitions };
   const all = partitions.flatMap(({ consumers = [] }) => consumers);
@@ -45,6 +47,7 @@ export function sumConsumers(name: string, all: readonly ConsumerInfo[]): Consum
     oldestMs: Math.max(...all.map(({ oldestMs }) => oldestMs)),
     redelivered: sum(all, ({ redelivered }) => redelivered),
     deadLettered: sum(all, ({ deadLettered }) => deadLettered),
+    // Each program joins every partition, so a sum would count it many times.
     members: Math.max(...all.map(({ members }) => members)),
   };
 }

@@ -54,6 +54,7 @@ export class PartitionedConsumer implements StreamConsumer {
           await handle(event);
         });
       };
+      // Adding the index spreads the remainder of the division, so that the shares add up to `concurrencyMax`.
       const own = Math.max(1, Math.floor((concurrencyMax + partition) / partitions.length));
       return consumer.handle(run, { ...options, concurrencyMax: own, onError: notifyOnce });
     });
@@ -101,7 +102,10 @@ export class PartitionedConsumer implements StreamConsumer {
     if (errors.length === results.length) throw errors[0];
   }
 
-  /** Keeps renewing the `ackWait` of a buffered event, which may have to wait for one event of each other partition. */
+  /**
+   * Keeps extending the acknowledgement deadline (`ackWait`) of a buffered event, which may have to wait for one event
+   * of each other partition. Call the result with true when the program takes the event, or false to hand it back.
+   */
   #hold(event: HandledEvent): (isTaken: boolean) => Promise<void> | undefined {
     const { clock, ackWaitMs, partitions } = this.#parts;
     return ConsumedEvent.hold(event, clock, Math.min(ackWaitMs / 3, 1000), ackWaitMs * partitions.length);

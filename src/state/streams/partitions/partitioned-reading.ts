@@ -45,7 +45,8 @@ function readPartition(
   { from, after, onGap, ...rest }: ReadOptions,
   { clock, isReplicated }: NodeStreamParts,
 ): AsyncIterator<StreamEvent> {
-  // Deduplicate gaps, because the next leader reports those after the last event again.
+  // After a failover, the read resumes after the last event, so the new leader reports the gaps since then again.
+  // Remember them, with their first sequence, until an event has passed them.
   const gaps = new Map<string, number>();
   const notifyOnce = (gap: StreamGap): void => {
     const gapKey = JSON.stringify(gap);
@@ -61,6 +62,7 @@ function readPartition(
     for (let tries = 1; !closed.cancelled; tries += 1) {
       const startMs = clock.now();
       try {
+        // Fix the start at a sequence, so that a retry does not skip the events that have arrived meanwhile.
         if (start === 'new') start = { sequence: (await stream.info()).next ?? 1 };
         const events = stream.read({ ...options, ...(last === undefined ? { from: start } : { after: last }) });
         for await (const event of readUntil(closed, events)) {

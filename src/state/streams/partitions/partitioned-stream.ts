@@ -79,6 +79,7 @@ export class PartitionedStream implements EventStream {
     else throw sequenceError(this.name, 'after');
     // Only validates the options: `read` throws for invalid ones, and does no I/O yet.
     this.#partitions[0]?.read(options);
+    // Read only the requested partition, or all if none is given.
     const chosen = [...this.#partitions.entries()].filter(([index]) => index === (partition ?? index));
     return readPartitions(chosen, options, this.#parts);
   }

@@ -49,6 +49,7 @@ export class PartitionedStreams {
   readonly #single: SingleStreams;
   /** For each stream whose repair has failed, the function that clears its warning. */
   readonly #warnings = new Map<string, () => void>();
+  /** `undefined` before `start` and after `stop`, when no repair may run. */
   #unlisten: Unlisten | undefined;
   #cancelTimer: CancelTimer | undefined;
 
@@ -84,7 +85,10 @@ export class PartitionedStreams {
     throw new ClusterError('incompatible', `stream ${group} cannot have partitions, because ${obstacle}`);
   }
 
-  /** The known partitions of a stream. Empty if it has none. */
+  /**
+   * Returns the known partitions of a stream, or none if it has no partitions. The `place` of each is its directory
+   * entry: its leader (`home`), its definition, and whether that leader serves it now (`present`).
+   */
   find(name: string): readonly PlacedPartition[] {
     const { directory } = this.#parts;
     return directory.find(name) === undefined ? directory.findPartitions(name) : [];
@@ -163,8 +167,8 @@ export class PartitionedStreams {
     await finishAll(missing.map((one) => this.#single.checkKnown(one)));
     const known = this.find(group);
     const marked = known.find(isMarked) ?? known.find(({ place }) => place.present);
-    // Remove only partitions created before the mark. A marked partition may return much later, when another stream has
-    // the name.
+    // The mark is the creation time of the newest partition, and only partitions up to that time are removed. The node
+    // of a marked partition may come back much later, when a new stream has the same name.
     const removedMs = marked?.partition.removedMs ?? Math.max(...known.map(({ place }) => place.createdMs));
     if (marked !== undefined && !isMarked(marked)) await this.#mark(marked, removedMs);
     const others = known.filter((one) => one !== marked && one.place.createdMs <= removedMs);
@@ -190,6 +194,7 @@ export class PartitionedStreams {
     }
   }
 
+  /** Returns the partitioned streams to which those of these streams belong that this node leads. */
   #findGroups(names: readonly string[]): readonly string[] {
     return names.flatMap((name) => partitionOf(this.#parts.local?.definitionOf(name) ?? {})?.group ?? []);
   }

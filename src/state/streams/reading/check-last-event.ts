@@ -23,14 +23,15 @@ export function checkAfter({ after, from }: ReadOptions): void {
 }
 
 /**
- * Returns a `merged` gap if the reader's last event is no longer at its sequence. The fork of the two histories is
- * unknown, so the gap begins at 1. A deleted or corrupt record proves nothing, and yields no gap.
+ * Returns a `merged` gap if the reader's last event is no longer at its sequence. It is unknown where the two logs
+ * diverged, so the gap begins at 1. A deleted or corrupt record proves nothing, and yields no gap.
  */
 export async function findMergeGap(host: StreamHost, stream: string, last: LastEvent): Promise<StreamGap | undefined> {
   const { sequence, timeMs } = last;
   const source = await host.read({ stream, from: { kind: 'sequence', sequence }, patterns: undefined, untilNow: true });
   const chunk = await source.next().finally(() => source.close());
   const gap = { from: 1, to: sequence + 1, reason: 'merged' } as const;
+  // The log ends before that sequence, so it cannot be the log that the reader was reading.
   if (chunk === undefined) return gap;
   const [batch] = chunk.batches;
   if (batch?.kind !== 'records') return undefined;

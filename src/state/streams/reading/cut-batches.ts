@@ -37,8 +37,8 @@ export function countBytes(slice: readonly LogBatch[]): number {
 }
 
 /**
- * Splits a batch without copying, into parts of at most `countMax` records. Only a part with a single record exceeds
- * `bytesMax`, not counting the marks of removed records.
+ * Splits a batch without copying, into parts of at most `countMax` records and `bytesMax` bytes. A part is larger only
+ * if it has a single record. The placeholders of removed records do not count towards the size.
  */
 export function cutBatch(batch: RecordBatch, bytesMax: number, countMax = Infinity): readonly RecordBatch[] {
   return batch.body.length <= bytesMax && batch.count <= countMax ? [batch] : [...eachPart(batch, bytesMax, countMax)];
@@ -66,6 +66,7 @@ export function* toSmallerSlices(
 
 function* eachPart(batch: RecordBatch, bytesMax: number, countMax: number): Generator<RecordBatch> {
   const { body, life, timeMs } = batch;
+  // The current part: its byte offset in `body`, its first sequence, and its number of records.
   let [start, first, count] = [0, batch.first, 0];
   const endPart = (end: number, next: number): RecordBatch => {
     const part = {

@@ -41,8 +41,9 @@ export class EventReader {
   }
 
   /**
-   * Decodes the single large record of `slice` incrementally. The next `read` MUST get the same batches. It stops early
-   * once `isNeeded` returns false, so that other readers do not wait.
+   * Decodes the single large record of `slice` ahead of time, in steps between which the caller yields to the event
+   * loop. The next `read` MUST get the same batches. It stops early once `isNeeded` returns false, so that other
+   * readers do not wait.
    */
   *prepare(slice: readonly LogBatch[], isNeeded: () => boolean): Sliced<void> {
     const batch = slice.find(({ kind }) => kind === 'records');
@@ -57,12 +58,14 @@ export class EventReader {
     if (!cursor.move()) return;
     const { bytes, headersStart, valueStart, valueEnd, sequence } = cursor;
     const head = this.#heads.read(bytes, headersStart, valueStart);
+    // A head with `missed` is not an event, but marks a period in which the stream recorded nothing.
     if (head === undefined || head.missed !== undefined) return;
     try {
       const encoded = bytes.subarray(valueStart, valueEnd);
       const work = this.#decoder.decodeInSlices?.(encoded);
       if (work === undefined) return;
       const value = yield* work;
+      // Cache the encoded form of the value, so that forwarding it need not encode it again.
       yield* rememberBytes(value, encoded, true);
       this.#prepared = { sequence, value };
     } catch (cause) {

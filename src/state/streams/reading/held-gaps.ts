@@ -3,9 +3,10 @@ import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from '../machine/record-head.js';
 
 /**
- * Headers that mark a gap record as _held_. A stream writes a gap record for a period in which it could not record
- * events. With replication, device reports are not acknowledged until the stream has them, so no acknowledged event is
- * missing in a held gap. A history uses the mark to distinguish such a gap from a loss.
+ * Headers that mark a gap record as _held_: acknowledgements were held back during the gap. A stream writes a gap
+ * record for a period in which it could not record events. With replication, device reports are not acknowledged until
+ * the stream has them, so the devices resend them, and no acknowledged event is missing. The history feature uses the
+ * mark to distinguish such a gap from a loss.
  */
 export const heldGapHeaders = { acknowledgements: 'held' } as const;
 
@@ -16,6 +17,7 @@ export function findHeldGaps(batch: LogBatch): ReadonlySet<number> {
   const cursor = new RecordCursor();
   cursor.open(batch);
   while (cursor.move()) {
+    // Only gap records have an empty topic.
     if (cursor.topic !== '') continue;
     const head = readRecordHead(cursor.bytes, cursor.headersStart, cursor.valueStart);
     if (head?.headers['acknowledgements'] === heldGapHeaders.acknowledgements) held.add(cursor.sequence);

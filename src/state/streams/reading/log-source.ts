@@ -32,13 +32,14 @@ export interface SourceParts {
   readonly newest?: NewestPerTopic | undefined;
   readonly counts?: StreamCounts;
   /**
-   * Syncs the log before each chunk, for readers that copy it. After a power failure the sequence of a lost record is
-   * reused, and such a reader would mistake the new record for a duplicate.
+   * Syncs the log before each chunk, for readers that copy its records into another stream. After a power failure the
+   * sequence of a lost record is reused, and such a reader would mistake the new record for a duplicate.
    */
   readonly syncs?: boolean;
   /**
-   * The generations of the log (one for each opening), by which readers that copy it identify records. A record is
-   * returned only when its generation is stored, or it could be read again under another one.
+   * The generations of the log, one for each time it was opened. Readers that copy the log identify a record by its
+   * generation and sequence. So a record is returned only when its generation is on disk: after a crash, it could
+   * otherwise be read again as part of another generation.
    */
   readonly lives?: LogGenerations | undefined;
   /** Returns the reason why the log was closed. Without it, a source that follows the log just ends. */
@@ -54,6 +55,7 @@ export class LogSource implements ChunkSource {
   readonly #request: ReadRequest;
   readonly #filter: TopicFilter | undefined;
   #reader: LogReader | undefined;
+  /** The sequence before which the read ends. `Infinity` if it follows new records. */
   readonly #endAt: number;
   readonly #syncs: boolean;
   readonly #generations: LogGenerations | undefined;
@@ -81,7 +83,8 @@ export class LogSource implements ChunkSource {
       if (batches.length === 0) return this.#end();
       const chosen = this.#filter === undefined ? batches : this.#filter.select(batches);
       this.#counts?.addRead(chosen);
-      // A reader of rare topics passes many chunks without a match. It gets nothing until there is one.
+      // Skip chunks without a match. With `tellsProgress`, an empty chunk at the end of the log gives the reader its
+      // position.
       const isNew = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
       if (!isNew) continue;
       if (this.#syncs) await this.#log.stored('synced');

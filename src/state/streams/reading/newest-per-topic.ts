@@ -42,6 +42,7 @@ export class NewestPerTopic {
       kind: 'topics',
       weigh: (retained) => weighList(retained.length),
       onEvicted: (_key, retained) => {
+        // The result says whether the evicted entry was still useful. It was not if retention has deleted its records.
         if ((retained.at(-1) ?? 0) < log.first) return false;
         this.#oldestEvicted = Math.min(this.#oldestEvicted, retained[0] ?? 0);
         return true;
@@ -83,6 +84,7 @@ export class NewestPerTopic {
     retained.push(sequence);
     if (sequence < last) retained.sort((left, right) => left - right);
     if (retained.length > this.#max) retained.shift();
+    // The list has grown, so charge the difference to the heap budget.
     else this.#retained.count(weighList(retained.length) - weighList(retained.length - 1));
   }
 
@@ -91,7 +93,7 @@ export class NewestPerTopic {
     return retained === undefined || retained.length < this.#max || sequence >= (retained[0] ?? 0);
   }
 
-  /** Returns the index's share of the heap. */
+  /** Gives the index's share of the heap budget back. */
   release(): void {
     this.#retained.release();
   }

@@ -30,6 +30,7 @@ export class PastReadings {
   async open(host: StreamHost, request: ReadRequest, onGap: (gap: StreamGap) => void): Promise<ChunkSource> {
     const { lives } = await host.sourceInfo(request.stream);
     if (lives === undefined) return host.read(request);
+    // 0 stands for a start that is not a sequence, which continues no earlier reading.
     const first = request.from.kind === 'sequence' ? request.from.sequence : 0;
     const earlier =
       this.#readings.findLast(({ next }) => next === first) ??

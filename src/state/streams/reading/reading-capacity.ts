@@ -15,10 +15,13 @@ export const turnBytes = 65_536;
 const decodedFactor = 64;
 
 /**
- * Limits how much the stream readers of one node decode concurrently, because decoded values take far more heap than
- * their records, and decoding blocks the event loop. A value is counted or refused only when it reaches its reader, in
- * the turn of the event loop in which its decoding ends. Large records are therefore decoded one at a time, and while
- * readers hold many decoded events (`isTight`), they decode single records.
+ * Limits how much the stream readers of one node decode, because decoded values take far more heap than their records,
+ * and decoding blocks the event loop. There are three limits:
+ *
+ * - Each turn of the event loop decodes at most `turnBytes`.
+ * - Larger records are decoded incrementally, and one at a time, because a value's memory cannot be counted before its
+ *   decoding has ended.
+ * - While readers hold many decoded events (`isTight`), they decode single records instead of groups (*slices*).
  */
 export class ReadingCapacity {
   readonly #budget: TurnBudget;

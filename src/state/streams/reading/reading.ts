@@ -12,10 +12,12 @@ import type { ChunkSource } from '../stream-host.js';
 export interface ReadingParts {
   readonly open: () => ChunkSource;
   readonly newReader: () => EventReader;
+  /** Validates and converts each event, if the program has passed a schema. */
   readonly convert?: EventConversion | undefined;
   /**
-   * Declared as a method, so that it accepts the handler of `ReadOptions`. With `convert`, that handler comes from
-   * `defineEvent`, and takes both kinds.
+   * Reports missing records and, with `convert`, events that the schema rejects. It is declared as a method, whose
+   * parameters TypeScript checks loosely, so that it accepts the handler of `ReadOptions`. That handler takes only
+   * gaps, but with `convert` it comes from `defineEvent`, and takes both.
    */
   onGap(this: void, gap: StreamGap | RefusedEvent): void;
   readonly signal: AbortSignal | undefined;
@@ -129,6 +131,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
       const bytes = countBytes(slice);
       const { capacity } = this.#parts;
       const isOpen = (): boolean => !this.#isClosed;
+      // The node's readers share a decoding budget, so this slice may have to wait for a later turn of the event loop.
       const turn = capacity?.prepareLarge(this.#reader, slice, isOpen) ?? capacity?.findTurn(bytes);
       if (turn !== undefined) await turn;
       if (this.#isClosed) return false;

@@ -31,6 +31,7 @@ export function toStartPoint(from: NonNullable<ReadOptions['from']>): StartPoint
 export function toPatterns(topics: ReadOptions['topics']): readonly string[] | undefined {
   if (topics === undefined) return undefined;
   const patterns = typeof topics === 'string' ? [topics] : topics;
+  // `measurePattern` throws for an invalid pattern.
   for (const pattern of patterns) measurePattern(pattern);
   return patterns;
 }

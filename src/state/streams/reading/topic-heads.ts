@@ -5,8 +5,8 @@ import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import { type IndexedRecord, readStored, type StreamIndex } from '../stream-index.js';
 
 /**
- * Size of the Bloom filter as a fraction of the full table. It has one false positive in 1,000 when about ten such
- * tables have been evicted.
+ * Size of the Bloom filter, as a fraction of the index's size at its first eviction. The filter then has one false
+ * positive in 1,000 after about ten times the index's entries have been evicted.
  */
 const filterShare = 1 / 6;
 
@@ -16,13 +16,15 @@ const filterShare = 1 / 6;
  * so every result is exact.
  */
 export class TopicHeads implements StreamIndex {
+  /** Resolves when the initial scan of the log has filled the index. */
   readonly ready: Promise<void>;
   readonly #log: Log;
   readonly #sequences: IndexTable<number>;
   /** Bloom filter of the evicted topics, so that a new topic needs no look-up. */
   #evicted: BloomFilter | undefined;
+  /** The highest sequence among the evicted entries. A larger `expect` needs no look-up. */
   #newestEvicted = 0;
-  /** The topics of waiting records, which the next look-up will search for. */
+  /** The topics that the next look-up will search for, each with the initial result 0. */
   #requested: Map<string, number> | undefined;
   /** The results of the last look-up. They stay until the next one. */
   #found: Map<string, number> | undefined;
@@ -83,6 +85,10 @@ export class TopicHeads implements StreamIndex {
     if ((this.#found?.get(key) ?? sequence) < sequence) this.#found?.set(key, sequence);
   }
 
+  /**
+   * Returns true if the entry was still useful. Starts a new filter once retention has deleted all that the old one
+   * covers.
+   */
   #onEvicted(key: string, sequence: number): boolean {
     if (sequence < this.#log.first) return false;
     if (this.#evicted === undefined || this.#newestEvicted < this.#log.first) {

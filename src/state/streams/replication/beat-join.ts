@@ -2,8 +2,8 @@ import { after, type CancelTimer, type Clock } from '../../../base/clock.js';
 import { Pending } from '../../../base/pending.js';
 
 /**
- * Longest wait for the batches of other nodes. It is half a beat, so one of two nodes waits for the other, whatever the
- * phase of their clocks.
+ * Longest wait for the batches of other nodes. It is half of the 20 ms between two batches of a node, so that of two
+ * nodes one always waits for the other, whatever the offset of their clocks.
  */
 export const joinMs = 10;
 /** A batch is expected only from nodes that have sent one within this time. */
@@ -45,6 +45,7 @@ export class BeatJoin {
     return this.#waiting.all.promise;
   }
 
+  /** Whether a node is active, but has not sent its batch of this beat yet: its last one is older than `joinMs`. */
   #isAnyDue(sinceMs: number): boolean {
     for (const [node, lastMs] of this.#lastMs) {
       if (sinceMs - lastMs >= expectedMs) this.#lastMs.delete(node);

@@ -31,6 +31,7 @@ export async function checkLeader(
   const checkFollowers = async (): Promise<boolean> => {
     const statuses = await Promise.all(copies.map((node) => parts.peer(node).status({ stream, id })));
     const follows = statuses.map((status) => {
+      // `holder` means that the node has a replica, and is not the leader.
       return status.kind === 'holder' && row.terms.some((term) => term.id === status.terms.at(-1)?.id);
     });
     return copies.length > 0 && !follows.includes(false);

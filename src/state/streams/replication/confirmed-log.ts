@@ -20,6 +20,7 @@ export class ConfirmedLog extends OwnLog {
   /** The pending local write and its confirmation, which all writers that wait for that write share. */
   #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
 
+  /** `held` is this node's storage of the stream. The base class is the same log without the wait for followers. */
   constructor(held: HeldStream, confirmations: Confirmations, diskMonitor: DiskMonitor) {
     super(held, diskMonitor);
     this.#diskMonitor = diskMonitor;
@@ -32,6 +33,7 @@ export class ConfirmedLog extends OwnLog {
   }
 
   override stored(durability?: Durability, timing?: WriteTiming): Promise<void> {
+    // Never accept less than the log's own durability: only `synced` is passed on, which can only raise it.
     const local = super.stored(durability === 'synced' ? durability : undefined, timing);
     if (this.#turn?.local !== local) this.#turn = { local, confirmed: this.#confirm(local) };
     return this.#turn.confirmed;
@@ -58,6 +60,7 @@ export class ConfirmedLog extends OwnLog {
     }
     if (this.#turn?.local === local) this.#turn = undefined;
     const end = super.end;
+    // The revision 0 waits only for the records, and not for changes of the replicated state.
     await this.#confirmations.wait(end, 0);
     invariant(end <= this.#confirmations.next, 'a receipt only for confirmed records');
   }

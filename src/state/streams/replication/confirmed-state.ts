@@ -39,6 +39,7 @@ export class ConfirmedState implements StreamState {
   }
 
   async stored(): Promise<void> {
+    // The sequence 0 waits only for the state, and not for records.
     await Promise.all([this.#diskMonitor.watch(this.#store.stored()), this.#confirmations.wait(0, this.revision)]);
   }
 

@@ -10,7 +10,10 @@ const checkIntervalMs = 6 * 3_600_000;
 /** Bytes checked per step. A node runs one step every 250 ms, so it reads at most 1 MiB per second. */
 const stepBytes = 256 * 1024;
 
-/** Scrubs a stream: reads it slowly, so that corruption is repaired while another replica still has the records. */
+/**
+ * Scrubs a stream: reads it slowly, so that corruption is repaired while another replica still has the records. `held`
+ * is this node's storage of the stream, whose `repairs` fetch replacements and report what stays `damaged`.
+ */
 export class BackgroundCheck {
   readonly #held: HeldStream;
   readonly #parts: ReplicationParts;
@@ -51,8 +54,8 @@ export class BackgroundCheck {
 }
 
 /**
- * Verifies, before an old replica deletes its files, that the current replicas can read every record that it has. The
- * check makes them fetch what they cannot read.
+ * Verifies, before a former replica deletes its files, that the current replicas can read every record that it has. The
+ * check makes them fetch from other nodes, including this one, what they cannot read.
  */
 export class SuccessorCheck {
   readonly #held: HeldStream;
@@ -90,6 +93,7 @@ export class SuccessorCheck {
     }
     const request = { stream: row.stream, id: row.id, first, next: log.end };
     const { next, damaged } = await this.#parts.peer(node).check(request);
+    // The replica could not repair these ranges. If this node has any of those records, it must keep its files.
     for (const range of damaged) if (await this.#hasRecords(range)) return false;
     this.#checked.set(node, next);
     return next >= log.end;
@@ -110,6 +114,7 @@ export class SuccessorCheck {
     this.#lastMessage = message;
   }
 
+  /** Whether this node can read any record of the range. */
   async #hasRecords({ first, next }: SequenceRange): Promise<boolean> {
     for (let from: number | undefined = first; from !== undefined;) {
       const batches = await this.#held.repairs.readOwn({ first: from, next });

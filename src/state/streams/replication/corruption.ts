@@ -32,11 +32,13 @@ export function createPlaceholder({ first, next }: SequenceRange): NewBatch {
 }
 
 /**
- * True for a gap of corrupt records and for a placeholder. Set `isCleaned` if the stream removes single records,
- * because a batch of those resembles the remainder of a placeholder.
+ * True for a gap of corrupt records and for a placeholder. A read that starts inside a placeholder gets a batch with
+ * only removed records. Set `isCleaned` if the stream removes single records itself, because such a batch is then
+ * normal.
  */
 export function isCorrupt(batch: LogBatch, isCleaned: boolean): boolean {
   if (batch.kind === 'gap') return batch.reason === 'damaged';
+  // A placeholder has at most two record headers and no origin, and its first record is only a header.
   if (batch.body.length > 2 * recordHeadBytes || batch.origin !== undefined) return false;
   const cursor = new RecordCursor();
   cursor.open(batch);
@@ -55,6 +57,7 @@ function shorten(batch: LogBatch, next: number): LogBatch {
   const { origin } = batch;
   const count = next - batch.first;
   const part = { ...batch, next, count, body: sliceRecords(batch.body, 0, count) };
+  // `origin` is the batch's range in the log from which it was transferred. It can be cut only if it maps one to one.
   const isOriginWhole = origin !== undefined && origin.next - origin.first === batch.count;
   return isOriginWhole ? { ...part, origin: { ...origin, next: origin.first + count } } : part;
 }
@@ -97,6 +100,7 @@ export class RepairingReader implements LogReader {
     const waiting = this.#waiting;
     const index = waiting.findIndex((batch) => isCorrupt(batch, this.#isCleaned));
     const [corrupt] = waiting;
+    // Return the intact batches before the first corrupt one. A repair starts only when that one is at the front.
     if (corrupt === undefined || index !== 0) {
       this.#waiting = index === -1 ? [] : waiting.slice(index);
       return index === -1 ? waiting : waiting.slice(0, index);

@@ -55,6 +55,7 @@ export class DiskMonitor {
 
 /** True if the disk of this node refuses new values now. */
 export async function isDiskFull(readHeadroom: (() => Promise<DiskHeadroom>) | undefined): Promise<boolean> {
+  // `untilFullBytes` is the space left before the disk counts as full, and is negative beyond that.
   return ((await readHeadroom?.())?.untilFullBytes ?? 0) < 0;
 }
 

@@ -42,6 +42,7 @@ export class FollowerChoice {
   /** The nodes that are not leaving, and whose release supports the format of the stream. */
   candidates(): readonly DataNode[] {
     const isForAll = this.#held.row.format === 1;
+    // `isCurrent` is false for a node of an older release, which can store only format 1.
     return this.#parts.dataNodes().filter(({ isCurrent, isLeaving }) => !isLeaving && (isCurrent || isForAll));
   }
 
@@ -78,11 +79,14 @@ export class FollowerChoice {
     const staying = active.filter((name) => all.some((node) => node.name === name));
     const hosts = new Set([self, ...staying].map(hostOf));
     const zones = new Set([zoneOf(self), ...staying.flatMap((name) => zoneOf(name) ?? [])]);
+    // Both sets include the leader, so a size above `desiredCount` means that every replica has its own host or zone.
     if (hosts.size > desiredCount && zones.size > desiredCount) return undefined;
     const free = all.filter(({ name }) => !active.includes(name));
     const distant = free.filter(({ name }) => !hosts.has(hostOf(name)));
     const inNewZone = distant.filter(({ name }) => zoneOf(name) !== undefined && !zones.has(zoneOf(name)));
+    // Only the zones can still be improved.
     if (hosts.size > desiredCount) return this.#findAny(inNewZone);
+    // For a missing follower, any node will do. A replacement must be on a new host.
     const usable = staying.length < desiredCount ? free : distant;
     return this.#findUntried(inNewZone) ?? this.#findUntried(distant) ?? this.#findAny(usable);
   }
@@ -93,6 +97,7 @@ export class FollowerChoice {
     return this.#findAny(this.candidates().filter(({ name }) => names.includes(name)));
   }
 
+  /** Returns the best node that has not failed, or else the one whose failure is oldest. */
   #findAny(nodes: readonly DataNode[]): DataNode | undefined {
     const oldest = [...this.#failed.keys()].find((name) => nodes.some((node) => node.name === name));
     return this.#findUntried(nodes) ?? nodes.find(({ name }) => name === oldest);
@@ -106,6 +111,7 @@ export class FollowerChoice {
   #findBest(nodes: readonly DataNode[]): DataNode | undefined {
     const { stream, terms } = this.#held.row;
     const names = nodes.map(({ name }) => name);
+    // `copy` is the first follower of a term, so this skips the terms in which the leader was alone.
     const recent = terms.filter(({ copy }) => copy !== undefined).slice(-recentTerms);
     const partners = recent.toReversed().flatMap(replicasOfTerm);
     const partner = partners.find((name) => names.includes(name));

@@ -24,7 +24,10 @@ import { keepFileReserve } from './keep-file-reserve.js';
 import { createPlaceholder, type SequenceRange } from './corruption.js';
 import { type Repair, Repairs } from './repairs.js';
 
-/** Free space that is enough to lead a stream of any size again, after records were dropped for a full disk. */
+/**
+ * After it has dropped records for a full disk, a node may lead the stream again once it has this much free space (1
+ * GiB), or half the stream's size if that is less.
+ */
 const regainedBytes = 0x4000_0000;
 
 /** The row that a node stores for each replicated stream. */
@@ -46,11 +49,14 @@ export interface HeldRow extends StreamMetadata {
   readonly confirmed?: ConfirmedMark;
   /** Set while a stream that had one replica waits for its first follower to become complete. */
   readonly isGrowing?: true | undefined;
-  /** The `damageId` of the state store when the consumers and positions here were last known to be intact. */
+  /**
+   * The id of the state store's last corruption (`damageId`) after which the consumers and positions here were replaced
+   * with intact ones. If the store has another id, they may be corrupt again.
+   */
   readonly mended?: number | undefined;
   /**
-   * The graceful-shutdown marker: the last run that ended with an intact disk, and the end of its log. A backup from
-   * before that moment does not have it.
+   * The graceful-shutdown marker: the id of the last run (from start to stop) that ended with an intact disk, and the
+   * end of its log. A disk that was restored from an earlier backup does not have this marker.
    */
   readonly stopped?: { readonly run: string; readonly next: number };
 }
@@ -74,6 +80,7 @@ export function describeChange(
   { definition: old, isGrowing }: HeldRow,
   definition: StreamDefinition,
 ): Partial<HeldRow> {
+  // The row keeps its format if the replication is unchanged, and older releases understand the new definition.
   if (hasSameReplication(old, definition) && toLegacyDefinition(definition) === definition) return {};
   const grows = (isGrowing === true || (old.copies ?? 1) === 1) && (definition.copies ?? 1) > 1;
   return { format: 2, isGrowing: grows ? true : undefined };
@@ -120,6 +127,7 @@ export class HeldStream {
   #row: HeldRow;
   #log: Log | undefined;
   #repairs: Repairs | undefined;
+  /** Keeps retention from deleting records that are still needed. `keepFrom` moves it. */
   #hold: LogHold | undefined;
   /** Appends the batches of updates while this node is a follower. */
   #writer: StreamLeader | undefined;
@@ -182,6 +190,7 @@ export class HeldStream {
     return isIntact ? stopped.run : undefined;
   }
 
+  /** The request with which this replica queries others. `resigning` tells the leader to stop counting on this one. */
   get statusRequest(): StatusRequest {
     const { stream, id } = this.#row;
     return this.hasMissingFiles ? { stream, id, resigning: this.#parts.self } : { stream, id };
@@ -192,8 +201,8 @@ export class HeldStream {
   }
 
   /**
-   * True if the leader of `place` has created the stream anew because it did not know this one. That leader must step
-   * down, so that records keep their sequences.
+   * True if the leader in the directory entry `place` has created the stream anew, because it did not know this older
+   * one. That leader must step down, so that records keep their sequences.
    */
   isOlderThan(place: StreamPlace): boolean {
     const { definition, createdMs } = this.row;
@@ -268,6 +277,7 @@ export class HeldStream {
     // After a drop, require more space than one deleted file frees. Otherwise two full replicas would hand the stream
     // back and forth.
     const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, regainedBytes) : 0;
+    // `untilShortBytes` is the space left before the disk counts as nearly full.
     if (headroom !== undefined && headroom.untilShortBytes < neededBytes) {
       throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
     }
@@ -275,8 +285,8 @@ export class HeldStream {
   }
 
   /**
-   * Rejects if the disk refuses a write. For a shrinking stream it checks the free space instead, because the write
-   * would use the disk's reserve and prove nothing.
+   * Rejects if the disk refuses a write. While the stream must shrink urgently, it checks the free space instead,
+   * because the write would succeed from the disk's reserve and prove nothing.
    */
   tryWrite(): Promise<void> {
     return this.#isShrinking ? this.checkSpace() : this.save({});
@@ -338,6 +348,7 @@ export class HeldStream {
    * leader has a different stream.
    */
   async follow({ id, definition }: StreamMetadata, format: 2 | undefined): Promise<boolean> {
+    // A stream that was in use after a removal continues under the next id.
     if (id === toNextId(this.#row.id)) await this.save({ id });
     if (id !== this.#row.id) return false;
     if (textOf(definition) !== textOf(this.#row.definition) || (format ?? 1) > this.#row.format) {
@@ -392,6 +403,7 @@ export class HeldStream {
     this.#leaderFirst = update.first;
     this.#leaderGrace = update.grace;
     if (this.#isShrinking) this.keepFrom(update.first);
+    // Uploaded files are stored as streams. A new replica of one must leave a reserve of disk space free.
     if (!isFileStream(this.#row.stream) || this.#isFollower()) return this.#store(update, isFirst);
     return keepFileReserve(this.#parts, update.batches, () => this.#store(update, isFirst));
   }
@@ -417,6 +429,7 @@ export class HeldStream {
           `the replica of stream ${stream} ends at ${this.log.next}, not ${batch.first}`,
         );
       }
+      // The leader has deleted these records, so restart the log after them. Any other gap gets a placeholder.
       if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released)) {
         await this.truncate(batch.next);
       } else {
@@ -474,8 +487,8 @@ export class HeldStream {
     this.#hold?.release();
     // The leader decides what may be deleted. The exception is `eventsPerTopic`, which each node applies itself.
     if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
-    // Followers with full disks confirm nothing until the leader has deleted records, so the leader cannot wait for the
-    // next confirmation.
+    // Normally the hold advances with confirmations. But followers with full disks confirm nothing until the leader has
+    // deleted records, so release the records that are known to be confirmed right away.
     if (this.#isShrinking) {
       this.keepFrom(Math.min(log.end, Math.max(this.#retainedFrom, this.#row.confirmed?.next ?? 0)));
     }
@@ -486,7 +499,10 @@ export class HeldStream {
     return this.#parts.local.owners?.isShrinking(this.#row.stream) === true;
   }
 
-  /** True if this follower has records that the leader can only have deleted because of its own full disk. */
+  /**
+   * True if this follower has records that the leader has deleted only because of its own full disk: the stream has no
+   * retention limits, and the leader has not trimmed them (`released`).
+   */
   #keepsOlder(released: number): boolean {
     const { ageMs, bytes, events } = this.#row.definition.retention ?? {};
     const { first, next } = this.log;

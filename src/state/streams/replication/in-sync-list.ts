@@ -50,8 +50,9 @@ type ListState =
   | { readonly kind: 'alone' };
 
 /**
- * How much a change of the followers adds to the term number. A follower that takes over adds 1, so a leader that
- * merely lost contact with it wins when they meet again. For a strict stream, the registry decides that instead.
+ * How much a change of the followers adds to the term number. In a stream that is not strict, the higher number wins
+ * when two leaders meet. A follower that takes over adds 1, so the step of 2 lets the original leader win if it had
+ * merely lost contact with that follower. For a strict stream, the registry decides instead.
  */
 const termStep = { strict: 0, notStrict: 2 };
 
@@ -143,13 +144,17 @@ export class InSyncList {
     // From now on the registry may list each proposed follower, even if the write fails. A stale list stays stale until
     // the write is complete.
     if ('listed' in this.#state) this.#state = { kind: 'changing', listed: this.#state.listed, proposed };
+    // `isGrowing` lets a formerly unreplicated stream continue alone, which ends with its first listed follower.
     if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
     const others = proposed.map(({ name, start }) => ({ name, ...must(start, 'the answer of a complete copy') }));
+    // `holder` is the id of a replica, and `run` the id of its current start. `list` returns false if this leader is
+    // deposed.
     const replicas = [{ name: this.#parts.self, holder: held.row.holder, run: held.run }, ...others];
     if ((await strict?.list(firstTerm.id, replicas)) === false) this.#isDeposed = true;
     this.#registrySeenAtMs = this.#parts.clock.now();
     if (!proposed.every((one) => this.hasSession(one))) return;
-    // The term comes second, or each retry would add one while the registry has no majority.
+    // Store the term only after the registry write. Otherwise each retry would add a term while the registry has no
+    // majority.
     await this.beginTerm(proposed);
     if (!proposed.every((one) => this.hasSession(one))) return;
     this.#state = { kind: 'stored', listed: proposed };
@@ -170,6 +175,7 @@ export class InSyncList {
     }
     const number = this.termNumber + (strict === undefined ? termStep.notStrict : termStep.strict);
     const [copy, ...others] = names;
+    // In a stored term, `home` is the leader, `copy` the first follower, and `others` the remaining ones.
     const partners = { ...(copy !== undefined && { copy }), ...(others.length > 0 && { others }) };
     const term = { id: this.#parts.newId(), number, first: log.end, home: this.#parts.self, ...partners };
     await held.save({ terms: addTerm(row.terms, term, firstRetainedOf(log)) });
@@ -258,6 +264,7 @@ export class InSyncList {
     // Only a listed follower can pass this receipt on to the next leader.
     invariant(replicas > 1 || strict === undefined, 'two disks for a receipt of a strict stream');
     invariant(next <= sendableEnd(held.log), 'a confirmed record on the disk of the leader');
+    // Confirmed records need not be retained for the followers any longer.
     held.keepFrom(Math.max(next, confirmations.next));
     confirmations.confirm(next, revision, replicas);
   }

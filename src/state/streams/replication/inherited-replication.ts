@@ -45,6 +45,7 @@ export class InheritedReplication {
     for (const stream of new Set([...streams, ...this.#warnings.keys()])) await this.#raiseReplicaCount(stream);
     this.#cancelTimer = undefined;
     const { local } = this.#parts;
+    // Check again for streams that appeared during this check, or that have their replicas but are not strict yet.
     const isPending = (stream: string): boolean =>
       !streams.includes(stream) || awaitsStrict(local.definitionOf(stream) ?? {});
     if (local.names().some(isPending) || this.#warnings.size > 0) this.#scheduleCheck();

@@ -5,9 +5,11 @@ import type { ReplicationUpdate } from './replication-peer.js';
 
 /**
  * Keeps the replication of uploaded files, each of which is stored as a stream, from filling the disk. Calls `write` to
- * store `batches` on a new replica, or rejects with `disk-full` if that would use the space that files must leave free.
- * An upload checks the space on its replicas, but that does not cover a node that receives the file later. A file never
- * drops records to make space.
+ * store `batches` on a new replica, or rejects with `disk-full` if that would use the reserve of disk space that files
+ * must leave free.
+ *
+ * An upload checks the space only on the replicas that the file has at that time. And unlike other streams, a file
+ * never drops records to make space.
  */
 export async function keepFileReserve(
   { readHeadroom, self, arrivingFiles }: ReplicationParts,

@@ -8,6 +8,7 @@ import type { ReplicationParts } from './replication-context.js';
  */
 export function logDisagreement(stream: string, error: unknown, lastReason: string, parts: ReplicationParts): string {
   const { clock, logger, startedAtMs } = parts;
+  // Waiting for other nodes is normal shortly after this node's start, and needs no warning.
   const level = isStartWait(error, clock.now() - startedAtMs) ? 'debug' : 'warn';
   const reason = `${level} ${ClusterError.from(error, 'internal').code}`;
   const message = 'the nodes of a replicated stream have not agreed on its leader yet';

@@ -11,8 +11,8 @@ interface StatusResponse {
 }
 
 /**
- * False for a stream of the same name that was defined by nodes that did not know this one. Earlier releases send no
- * id, so their terms are compared.
+ * Whether another node's status is about the same stream as this replica's `row`. It is not if nodes that did not know
+ * this stream have defined one with the same name. Earlier releases send no id, so a shared term decides for them.
  */
 export function isSameStream(row: HeldRow, { id, terms }: LeaderStatus | WaitingStatus): boolean {
   if (id !== undefined) return id === row.id;
@@ -31,9 +31,11 @@ export class OtherReplicas {
   readonly hasAllResponses: boolean;
   /** Nodes that responded, except stopping ones: the disk of such a node may be the only intact one. */
   readonly responded: readonly string[];
-  /** Nodes that responded and do not withhold records because they are failing or stopping. */
+  /**
+   * Nodes that responded without `isFailing`. A failing or stopping node sets that, and does not report its records.
+   */
   readonly working: readonly string[];
-  /** Nodes that reported everything they have, or that withhold only records of an earlier term. */
+  /** Nodes that cannot be hiding newer records: they are `working`, or their last term is older than this node's. */
   readonly accountedFor: readonly string[];
   /** The tombstones from nodes that know the stream was removed. */
   readonly removals: readonly RemovalNote[];
@@ -64,6 +66,7 @@ export class OtherReplicas {
   constructor(row: HeldRow, own: Candidate, queried: readonly StatusResponse[]) {
     const responses = queried.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
     const replicas = responses.flatMap(({ node, status }) => {
+      // The kind `holder` is a replica that is not the leader, and `home` is the leader.
       return status.kind === 'holder' && isSameStream(row, status) ? [{ node, ...status }] : [];
     });
     const partners = row.terms.slice(-1).flatMap(replicasOfTerm);
@@ -86,9 +89,11 @@ export class OtherReplicas {
     this.proven = replicas.filter(({ isProven }) => isProven === true).flatMap(({ holder: replica }) => replica ?? []);
     // Earlier releases ignore corruption in the ranking, and all nodes must compute the same order.
     const ranksCorruption = replicas.every(({ isDamaged }) => isDamaged !== undefined);
+    // A leader that hands over names its `successor`. Sorting makes all nodes pick the same one if there are several.
     const [successor] = ranksCorruption ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
     this.higherRanked = replicas.filter((replica) => isBetterLeader(replica, own, ranksCorruption, successor));
     this.ahead = this.higherRanked.filter((one) => findFork(own, one) < one.next).map(({ holder: replica }) => replica);
+    // The confirmed records are on the nodes of the last term that had a follower (`copy`), or of any later one.
     const lastWithFollower = row.terms.findLastIndex(({ copy }) => copy !== undefined);
     const nodes = new Set(row.terms.slice(Math.max(0, lastWithFollower)).flatMap(replicasOfTerm));
     this.missing = [...nodes].filter((name) => name !== own.node && !replicas.some(({ node }) => node === name));

@@ -27,6 +27,7 @@ export class OwnLog implements Log {
   readonly #repairs: Repairs;
   readonly #diskMonitor: DiskMonitor;
 
+  /** `held` is this node's storage of the stream. */
   constructor(held: HeldStream, diskMonitor: DiskMonitor) {
     this.id = held.row.id;
     this.#held = held;
@@ -82,6 +83,7 @@ export class OwnLog implements Log {
 
   trim(before: number): void {
     this.#log.trim(Math.min(before, this.end));
+    // Followers may delete the trimmed records too, which they learn from `released`.
     this.#held.released = Math.max(this.#held.released, Math.min(before, this.first));
   }
 

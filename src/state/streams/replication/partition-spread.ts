@@ -18,6 +18,7 @@ const settleMs = 30_000;
  */
 export class PartitionSpread {
   readonly #parts: ReplicationParts;
+  /** The serialized set of nodes at the last check. Any difference, including a restart, begins a new stable period. */
   #nodesKey = '';
   #settledAtMs = 0;
   #nextCheckAtMs = 0;
@@ -36,6 +37,7 @@ export class PartitionSpread {
     for (const group of groups) {
       const move = nodes && this.#findMove(group, nodes);
       for (const { name, partition } of directory.findPartitions(group)) {
+        // Only partitions that this node leads have a `leader`. Passing `undefined` cancels an earlier move.
         void replicas.get(name)?.leader?.copies.policy.rebalance(partition.index === move?.index ? move : undefined);
       }
     }
@@ -46,6 +48,7 @@ export class PartitionSpread {
     const { self, clock, dataNodes, degraded } = this.#parts;
     const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
     const all = [self, ...others.map(({ name }) => name)].toSorted();
+    // Degraded nodes, such as those with a slow disk, get no partitions.
     const avoided = degraded.findAvoided(() => all);
     const nodesKey = JSON.stringify([
       others.map(({ name, epoch }) => `${name} ${epoch}`).toSorted(),
@@ -62,6 +65,7 @@ export class PartitionSpread {
     const known = directory.findPartitions(group);
     const whole = known.flatMap(({ name, place: { present, home: leader, copies: followers = [], definition } }) => {
       if (!present || followers.length + 1 < Math.min(definition.copies ?? 1, nodes.length)) return [];
+      // If some nodes have work that only the leader can do, such as sending a queue, only they may become the leader.
       const preferred = [...directory.findPreferredLeaders(name), ...(directory.isPreferredLeader(name) ? [self] : [])];
       return {
         leader,

@@ -1,8 +1,8 @@
 import type { ReplicationParts } from './replication-context.js';
 
 /**
- * Time that a leader gets to start its own work before it hands over. Nodes that start together do not begin their work
- * at the same moment.
+ * Time that a leader waits before it hands over to a preferred leader. Nodes that start together do not begin their
+ * work at the same moment, so this node may yet turn out to have such work itself.
  */
 const handoverDelayMs = 2000;
 
@@ -15,6 +15,7 @@ export class PreferredLeaders {
   nodes: readonly string[] = [];
   readonly #stream: string;
   readonly #parts: Pick<ReplicationParts, 'directory' | 'clock'>;
+  /** Since when there has been a preferred leader, or `undefined` while there is none. */
   #sinceMs: number | undefined;
 
   constructor(stream: string, parts: Pick<ReplicationParts, 'directory' | 'clock'>) {

@@ -33,6 +33,7 @@ export async function handOverRecording(
   // Use a logging topic, so that the marker does not reach subscriptions to all topics.
   const marker = `/logging/debug/handover-${parts.newId()}`;
   const markers = new Markers(marker, parts.clock);
+  // The feed's `sink` stores each event. From now on, pass it only those that precede their member's marker.
   const { sink, subscription } = feed;
   feed.sink = {
     record: (event, timing) =>
@@ -52,6 +53,7 @@ export async function handOverRecording(
 
 /** The follower's side of the handover: buffers events until this node is the leader. */
 export class Standby implements EarlyFeed {
+  /** True once all markers have arrived, so that no event is missing between the two leaders. */
   isComplete = false;
   /** True once the standby was stopped or has expired, or a recorder has taken over its subscription. */
   isEnded = false;
@@ -88,6 +90,10 @@ export class Standby implements EarlyFeed {
     this.isComplete = true;
   }
 
+  /**
+   * Called when this node has become the leader: passes the buffered events, and all later ones, to its `sink`. It
+   * first reports a gap if events were dropped, or a marker is missing.
+   */
   attach(sink: FeedSink): RecorderFeed {
     if (this.#hasMissed || this.#unmarked.size > 0) sink.miss(this.#sinceMs);
     this.#end(sink);
@@ -112,8 +118,8 @@ export class Standby implements EarlyFeed {
 
   #hold(event: BusEvent): Promise<void> | undefined {
     if (this.#markers.take(event)) return void this.#unmarked.delete(event.source);
-    // The old leader records events before the marker. If this member never sends a marker, that leader may have
-    // stopped without them.
+    // An event before its member's marker is the old leader's to record. If that marker never arrives, the old leader
+    // may have stopped without the event, so its publisher gets an error.
     const isEarly = !this.#markers.has(event.source);
     if (isEarly) this.#unmarked.add(event.source);
     const pass = async (sink: FeedSink): Promise<void> => {

@@ -28,6 +28,9 @@ const tombstonesMax = 10_000;
 export class RemovedStreams {
   readonly #parts: ReplicationParts;
   readonly #table: StateTable;
+  /**
+   * The same table, but with changes that take effect in memory immediately, and are retried until the disk takes them.
+   */
   readonly #ids: RetryingTable;
 
   constructor(parts: ReplicationParts) {
@@ -70,6 +73,8 @@ export class RemovedStreams {
   notifyIfRemoved(leader: string, stream: string, id = ''): boolean {
     const note = this.find(id);
     if (note === undefined) return false;
+    // Omitting `by` makes that leader keep its stream, which an unreplicated one of the same name is about to merge
+    // into.
     const by = this.#isMovingIn(stream) ? undefined : note.by;
     void Promise.allSettled([this.#parts.peer(leader).dropLate({ stream, id, by, history: note.history })]);
     return true;
@@ -91,7 +96,8 @@ export class RemovedStreams {
     }
     const isServing = isLeader || this.#hasYielded(held);
     if (!all.every((note) => this.#isInUse(held, note, isServing))) return false;
-    // A strict stream is in the registry after its removal only if it has become strict since.
+    // The removal of a strict stream deletes its registry entry. So the entry exists, and can be renamed, only if the
+    // stream became strict after the removal.
     if (definition.strict === true && !(await new StrictEntry(stream, this.#parts).rename(id, newId))) return false;
     await held.save({ id: newId });
     const message =
@@ -114,10 +120,12 @@ export class RemovedStreams {
     const notify = async (node: string): Promise<unknown> => responses.set(node, await peer(node).drop(removal));
     await Promise.allSettled([this.#store(id), ...dataNodes().map(({ name }) => notify(name))]);
     await deleting;
+    // `isNoted` means that the node has stored the tombstone. One stored tombstone is enough.
     if ([...responses.values()].some((response) => response?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
-    // The last term of a leader with a full disk may have no follower, while the follower of an earlier term still has
-    // its files.
+    // No other node has the tombstone. So this node must store it, unless all replicas have deleted their files. These
+    // include the last term with a follower (`copy`): a leader with a full disk may have continued alone, while that
+    // follower still has its files.
     const replicas = terms
       .slice(
         Math.max(
@@ -162,7 +170,9 @@ export class RemovedStreams {
     if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
     const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history, row.confirmed);
     if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
-    // Only the local terms can decide this. The leader has all records that its followers have.
+    // The tombstone has no usable history, so the local terms must decide: records of a term after the last one that
+    // included the remover are newer than the removal. Only the leader checks this, because it has all that its
+    // followers have.
     const hasWrittenWithout = (node: string): boolean => {
       const later = own.terms[own.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
       return later !== undefined && later.first < own.next;
@@ -182,8 +192,8 @@ export class RemovedStreams {
   }
 
   /**
-   * True if a new stream of this name has no followers. Such a stream immediately yields to a leader with followers,
-   * and then needs that leader.
+   * True if an unreplicated stream (one without a `term`) has been created under this name. It is about to hand its
+   * records over to the replicated one, which must therefore stay.
    */
   #isMovingIn(stream: string): boolean {
     return [...this.#parts.directory.present(stream)].some(({ term }) => term === undefined);
@@ -199,7 +209,7 @@ export class RemovedStreams {
   }
 }
 
-/** Splits a stored tombstone into `[removing node, history, time in ms]`. Earlier releases store none of them. */
+/** Splits a stored tombstone into `[removing node, history, time in ms]`. Those of earlier releases may be empty. */
 function splitNote(note: Uint8Array): readonly (string | undefined)[] {
   return bytesToText(note)
     .split('\n')

@@ -136,6 +136,10 @@ export class Repairs {
     await this.#serialize(async () => this.#repairsLog?.close());
   }
 
+  /**
+   * Whether a node that may have the range is offline: a replica in its term, or in any later one. A *term* is a period
+   * with one leader and the same followers.
+   */
   #isReplicaOffline({ first }: SequenceRange): boolean {
     const { self, dataNodes } = this.#parts;
     const { terms } = this.#stream.row;
@@ -153,10 +157,12 @@ export class Repairs {
   }
 
   #withRepairs(reader: LogReader, findElsewhere: (corrupt: SequenceRange) => Promise<readonly LogBatch[]>): LogReader {
+    // Such a stream removes single records itself, which must not be mistaken for corruption.
     const isCleaned = this.#stream.row.definition.retention?.eventsPerTopic !== undefined;
     return new RepairingReader(reader, isCleaned, async ({ first, next }) => {
       const stored = await this.#readStored({ first, next });
       if (stored.length > 0 || this.#isClosed) return stored;
+      // Fetch only up to the next range that already has a repair.
       const later = this.#all.filter((repair) => repair.first > first);
       return findElsewhere({ first, next: later.reduce((min, repair) => Math.min(min, repair.first), next) });
     });
@@ -171,6 +177,7 @@ export class Repairs {
     const stored = await this.#withLog(async (log) => {
       const repair = find();
       if (repair === undefined) return [];
+      // The difference between a record's sequence in the stream and in the log of repairs.
       const shift = repair.first - repair.at;
       const reader = log.read(first - shift);
       try {
@@ -190,7 +197,8 @@ export class Repairs {
     if (this.#isClosed) return [];
     const records = offers.map(leadingRecords).find((batches) => batches.length > 0);
     if (records !== undefined) return (await this.#withLog((log) => this.#store(log, corrupt.first, records))) ?? [];
-    // Report only up to the first end of a replica's gap, because that replica may have the rest.
+    // No replica has the first record. Report the range only up to the earliest end of their gaps, because that replica
+    // may have the records after it.
     const lost = {
       first: corrupt.first,
       next: Math.min(corrupt.next, ...offers.map(([gap]) => gap?.next ?? Infinity)),
@@ -202,7 +210,7 @@ export class Repairs {
   async #fetchFrom(node: string, corrupt: SequenceRange): Promise<readonly LogBatch[]> {
     const { stream, id } = this.#stream.row;
     const { history, batches } = await this.#parts.peer(node).read({ stream, id, ...corrupt });
-    // From the fork on, the same sequences denote different records.
+    // The *fork* is the first sequence at which the two logs differ. From there on, their records are not the same.
     const fork = findFork({ terms: this.#stream.row.terms, next: this.#log.next }, history);
     return batchesBefore(batches, Math.min(fork, corrupt.next));
   }

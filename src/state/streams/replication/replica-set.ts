@@ -43,8 +43,9 @@ import { type Follower, InSyncList, type Leadership } from './in-sync-list.js';
  */
 const warningDelayMs = 10_000;
 /**
- * Reconcile interval of a steady stream. It catches changes that the directory does not announce, such as zones that
- * begin to count. Reconciling in every tick would be the largest periodic work of an idle node.
+ * Interval at which a stream without pending changes is compared with its policy. It catches changes that the directory
+ * does not announce, such as zones becoming relevant for the choice of followers. Doing that in every tick would be the
+ * largest periodic work of an idle node.
  */
 const reconcileMs = 5000;
 /** A follower joins when it lags by no more than this, so that writers wait for only one small update. */
@@ -143,8 +144,8 @@ export class ReplicaSet {
    */
   async confirmMerged(): Promise<void> {
     const hasComplete = [...this.#followers.values()].some(({ stage }) => stage === 'complete');
-    // Without a complete follower, do not wait for one: the sender may be the only candidate. A term without followers
-    // keeps other nodes from treating these records as unconfirmed.
+    // Without a complete follower, do not wait for one: the returning replica may be the only candidate. Begin a term
+    // without followers instead, because records of such a term are never discarded as unconfirmed.
     if (hasComplete) await this.#leader.confirmations.wait(this.#leader.held.log.end, 0);
     else await this.inSync.beginTerm([]);
   }
@@ -212,9 +213,11 @@ export class ReplicaSet {
     if (this.#awaitsFollower) return;
     this.inSync.becomeAlone();
     this.#leader.onChange();
+    // Being alone is expected if no follower is wanted, or the stream is just getting its first one (`isGrowing`).
     if (this.policy.desiredCount === 0 || isGrowing === true) return;
     const { logger, fileWarnings, clock } = this.#parts;
     const why = 'no other node has a data directory that works';
+    // Each uploaded file is a stream, so their warnings are rate limited.
     if (!isFileStream(stream)) logger.warn(`a stream continues without its replica: ${why}`, { stream });
     else if (fileWarnings.take(why, clock.now())) logger.warn(`each file is kept without its replica: ${why}`);
   }
@@ -268,7 +271,8 @@ export class ReplicaSet {
     }
     follower.stage = 'joining';
     if (this.inSync.state === 'alone') this.inSync.becomeStale();
-    // Before its first confirmation, a new leader has promised nothing beyond `endBefore`. It then skips this update, for which all writers would wait.
+    // Send the rest. A new leader that has confirmed nothing yet can skip this, because all earlier receipts are for
+    // records before `endBefore`. That spares its waiting writers one update.
     if (confirmations.next > 0 || sender.next < endBefore) await this.#sendUpTo(follower, log.end);
     follower.stage = 'complete';
     this.policy.noteComplete(follower);
@@ -313,8 +317,9 @@ export class ReplicaSet {
     this.#isAddingPaused = true;
     this.#removeLost(follower, error);
     this.#reconcile();
-    // The follower may know a newer leader, so check the registry. While this node claims the stream, nobody takes
-    // over, not even that leader after a restart.
+    // A `conflict` suggests that the follower knows a newer leader, so check the registry. If this node is deposed, it
+    // must step down: as long as it announces itself as the leader, nobody else takes over, not even that newer leader
+    // after a restart.
     if (error.code === 'conflict') await this.inSync.checkRegistry();
   }
 
@@ -326,8 +331,8 @@ export class ReplicaSet {
     this.#warnIfDue();
     follower.sender.close();
     this.#followers.delete(follower.name);
-    // Any complete follower may be listed, if only by a write whose response was lost. A joining one is never listed,
-    // and may have delayed receipts.
+    // A complete follower may be in the stored list, even through a write whose response was lost, so receipts must
+    // stop. A joining one is never listed, and the receipts that waited for it can be issued now.
     if (follower.stage === 'complete') this.inSync.becomeStale();
     this.inSync.confirmReplicated();
   }

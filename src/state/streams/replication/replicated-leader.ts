@@ -17,7 +17,10 @@ import { SpaceSearch } from './space-search.js';
 import { StreamMerger } from './stream-merger.js';
 import type { StrictEntry } from './strict-entry.js';
 
-/** How long a merger stays in memory after its last use. */
+/**
+ * How long a `StreamMerger` stays in memory after its last use. It indexes the stream's records, to find those of a
+ * returning replica that are missing here.
+ */
 const mergerIdleMs = 60_000;
 /** Interval at which the leader of a strict stream checks that the registry still names it. */
 const entryCheckMs = 10_000;
@@ -41,7 +44,9 @@ const markMs = 5000;
 export class ReplicatedLeader {
   readonly confirmations: Confirmations;
   readonly copies: ReplicaSet;
+  /** Searches for a follower with more free space while the local disk is nearly full. */
   readonly space: SpaceSearch;
+  /** This node's storage of the stream. Its `row` has the stored metadata. */
   readonly #held: HeldStream;
   readonly #parts: ReplicationParts;
   readonly #state: ConfirmedState;
@@ -85,7 +90,10 @@ export class ReplicatedLeader {
     return this.copies.inSync.names[0];
   }
 
-  /** The followers as they are announced to other nodes. */
+  /**
+   * The followers as they are announced to other nodes. `copies` lists those in sync. `copy` is set only if the stream
+   * is fully replicated: it is the first follower, or this node if the stream needs none.
+   */
   get followerNames(): FollowerNames {
     const { names } = this.copies.inSync;
     return { copy: this.copies.isFullyReplicated ? (names[0] ?? this.#parts.self) : undefined, copies: names };
@@ -135,6 +143,7 @@ export class ReplicatedLeader {
     this.confirmations.expire();
     if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
     if (this.#diskMonitor.isBlocked && !this.#isProbingFollowers) void this.#probeFollowers();
+    // The leader is *avoided* while its node is degraded, for example by a slow disk.
     const checkMs = this.copies.policy.isLeaderAvoided ? degradedCheckMs : entryCheckMs;
     if (this.#parts.clock.now() - this.#entryCheckedAt > checkMs) void this.#checkEntry();
     if (this.#parts.clock.now() - this.#markedAt > markMs) this.#markConfirmed();
@@ -200,6 +209,7 @@ export class ReplicatedLeader {
     if (hosted === undefined || !row.terms.some(({ id }) => id === term)) throw this.#movedError();
     this.#mergedAt = this.#parts.clock.now();
     const known = this.#merger;
+    // `fork` is the first sequence at which the two logs differ. A merger can be reused if its index starts no later.
     const merger =
       known !== undefined && known.fork <= fork ? known : new StreamMerger(log, fork, hosted.leader.indexPlace);
     this.#useMerger(merger);
@@ -241,8 +251,8 @@ export class ReplicatedLeader {
 
   /**
    * The nodes that could take over. These are normally the in-sync followers, but a new leader with a bad disk cannot
-   * complete one. Until its first confirmation, the earlier replicas of a strict stream still have every record, and
-   * the registry decides among them.
+   * bring any follower in sync. Until its first confirmation, the earlier replicas of a strict stream still have every
+   * record, so they qualify, and the registry decides among them.
    */
   get #electable(): readonly string[] {
     const { names } = this.copies.inSync;
@@ -274,8 +284,9 @@ export class ReplicatedLeader {
   }
 
   /**
-   * The nodes to which a disk problem may move the stream. Work that only the leader can do, such as sending a queue,
-   * frees disk space. It would never continue if the stream moved to a node without that work.
+   * The nodes to which a disk problem may move the stream. If this node has work that only the leader can do, such as
+   * sending a queue, only nodes with the same work qualify. That work frees disk space, and would otherwise never
+   * continue. A hanging disk overrides this.
    */
   #findDiskTargets(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
@@ -288,14 +299,15 @@ export class ReplicatedLeader {
   }
 
   /**
-   * Refreshes the registry entry. A new registry must learn of the stream while its replicas are online. After a
-   * failure, the remaining ones could not register it.
+   * Refreshes the registry entry. A recreated registry must learn of the stream while all its replicas are online,
+   * because after the failure of one, the remaining ones could not register it.
    */
   async #checkEntry(): Promise<void> {
     this.#entryCheckedAt = this.#parts.clock.now();
     if (this.copy !== undefined) await this.copies.inSync.checkRegistry();
   }
 
+  /** Stores how far the records are confirmed, unless that is unchanged or would lower the mark of merged records. */
   #markConfirmed(): void {
     this.#markedAt = this.#parts.clock.now();
     const { next, isEnded } = this.confirmations;

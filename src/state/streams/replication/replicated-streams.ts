@@ -95,6 +95,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
       directory.listen((stream) => void this.#replicas.get(stream)?.look()),
       directory.listenToNodes(() => this.#checkRoles()),
     ];
+    // Announce that this node can store replicas.
     directory.offerData({ copies: replicationOption, isLeaving: false });
     if (replicationOption !== undefined) this.#inherited = new InheritedReplication(this.#parts);
     // Do not wait for strict streams. They need the registry, whose majority may be waiting for this node to start.
@@ -103,8 +104,8 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
   }
 
   /**
-   * Hands over and closes all replicas. `drainMs` is the whole `drain` option, not what the handlers of this node have
-   * left of it, because consumers have been delivering events until now.
+   * Hands over and closes all replicas. `drainMs` limits the wait for the programs of consumers to finish their events.
+   * It is the node's whole `drain` option, not the part that the shutdown has left, because deliveries stop only here.
    */
   async stop(drainMs = 0): Promise<void> {
     this.#isStopping = true;
@@ -152,6 +153,11 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     if (dataNodes().length > 0) await Promise.allSettled([replica.leader?.confirmations.wait(1, 0)]);
   }
 
+  /**
+   * Converts an unreplicated stream of this node into a replicated one. `release` closes the stream, and returns the
+   * state changes to store with its new row. In that row, `holder` is the replica's id, and `terms` lists the periods
+   * with one leader (`home`) and the same followers.
+   */
   async adopt(metadata: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void> {
     const { self, newId } = this.#parts;
     // The existing records form the first term.
@@ -183,12 +189,16 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
    */
   async remove(stream: string): Promise<void> {
     const replica = this.#find(stream);
+    // An *orphan* has no leader, and cannot get one on this node.
     if (replica.leader === undefined && !(await replica.isOrphan())) {
       throw new ClusterError('unavailable', `node ${this.#parts.self} is not the leader of stream ${stream}`);
     }
     await this.#removed.announce(replica.row, replica.remove());
   }
 
+  /**
+   * Reports this node's replica to another one. `resigning` names a follower that has lost files, and must be dropped.
+   */
   status({ stream, id, resigning }: StatusRequest): Promise<ReplicaStatus> {
     if (resigning !== undefined) this.#replicas.get(stream)?.leader?.copies.dropCorrupt(resigning);
     const note = this.#removed.find(id);
@@ -196,6 +206,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     return Promise.resolve(this.#replicas.get(stream)?.status() ?? { kind: 'none' });
   }
 
+  /** Called by a leader to begin a replication session with this node, which creates its replica if it has none. */
   async open(request: ReplicationRequest): Promise<ReplicationStart> {
     const { stream, id, definition, createdMs, home: leader, format } = request;
     const { clock, directory } = this.#parts;
@@ -215,6 +226,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     await leader.merge(offer);
   }
 
+  /** `standBy` and `endRecording` are the follower's steps in taking over the recording of the stream's topics. */
   async standBy(request: StandbyRequest): Promise<void> {
     await this.#find(request.stream).standBy(request);
   }
@@ -235,6 +247,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     await this.#find(stream, id).tryDisk(needsSpace === true);
   }
 
+  /** Called by the node that removes a stream. Stores a tombstone, and deletes the local replica. */
   async drop(removal: Removal): Promise<DropResponse> {
     const { stream, id } = removal;
     const replica = this.#replicas.get(stream);
@@ -248,6 +261,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     return this.#removed.createDropResponse({ stream, id });
   }
 
+  /** Tells this node of a removal that it missed. Its replica stays if the stream has been used since. */
   async dropLate(removal: Removal): Promise<void> {
     const { stream, id } = removal;
     if (await this.#find(stream, id).removeLate(removal)) {
@@ -270,6 +284,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
   #addNew(metadata: StreamMetadata, format?: 2): StreamReplica {
     const { local, newId } = this.#parts;
     if (this.#isStopping || local.usesLog(metadata.stream)) throw this.#busyError(metadata.stream);
+    // Format 2 is for definitions that older releases do not understand.
     const formatMin = toLegacyDefinition(metadata.definition) === metadata.definition ? 1 : 2;
     return this.#add({ format: format ?? formatMin, ...metadata, holder: newId(), terms: [] });
   }
