@@ -18,6 +18,7 @@ import { listenerResource } from './listeners/options.js';
 import { finishNow, finishWithPauses } from '../../base/time/slices.js';
 import { createYield } from '../../base/time/turns.js';
 
+/** The fields of a product resource. Its name is the name of the resource, so that field is omitted. */
 const { name: _name, ...ownFields } = productFields.shape;
 /** Source length up to which a product is parsed synchronously. Longer ones are parsed with pauses. */
 const shortLengthMax = 8192;
@@ -48,10 +49,12 @@ export function createKinds(
 
 /** The kind `product`. It starts before listeners, and is replaced in one step, so that no message passes unchecked. */
 function createProductKind(node: HostNode): ResourceKind {
+  // Models that `check` has parsed, so that `start` and `update` need not parse them again.
   const checked = new WeakMap<ResourceDocument, ProductModel>();
   const modelOf = (document: ResourceDocument): ProductModel => {
     const model = checked.get(document) ?? finishNow(readProductDocument(document));
-    // Variables are resolved here rather than in `check`, because the node that checks a document may not have them.
+    // Validate the provisioning secrets, which may refer to environment variables. That happens here rather than in
+    // `check`, because the node that checks a document may not have the variables. A tenant gets no access to them.
     const provisioning = new DocumentField(document.fields, [], document.texts).part('provisioning');
     readProvisioning(provisioning, model, document.tenant === undefined ? process.env : {});
     return model;

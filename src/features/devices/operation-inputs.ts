@@ -20,6 +20,7 @@ export const service = {
 /** The method that counts devices. */
 export const count = {
   ...defineWire(service, 'count', call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent)),
+  // During a rolling upgrade, selects the nodes that are able to serve the request.
   findAble: findForFilter,
 };
 

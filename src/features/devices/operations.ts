@@ -1,8 +1,18 @@
 /**
- * Defines what people and tools can do with devices. Each operation ties a permission (`right`) and an RPC method of
- * the directory (`wire`) to an HTTP route and, for some, a command. The scope that the operations add to an input lists
- * the devices that the caller's account may use, and `tenants` translates between a tenant's own names and the
- * cluster-wide ones. devices-service.ts implements the methods.
+ * Defines what people and tools can do with devices. devices-service.ts implements the methods.
+ *
+ * The fields of an operation:
+ * - `right`: the permission that it needs.
+ * - `wire`: the RPC method of the directory. Its `findAble` selects the nodes that support a request during an upgrade.
+ * - `http`, `cli`: its route and its command. `commands` names hand-written commands that do the same, and `differs`
+ *   notes how the route differs from them.
+ * - `send`: converts the input to that of the method. `answer` replaces the whole default HTTP handler.
+ * - `relay`: serves the method for a remote caller that has logged in with an account.
+ * - `tenants`: translates between a tenant's own names and the cluster-wide ones.
+ * - `audit`, `recorded`: which inputs go to the audit log, and how.
+ *
+ * The scope (`inScope`) lists the devices that the caller's account may use. In a command, `work` is the context
+ * through which it calls the cluster and prints.
  */
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { timeToText } from '../../base/date-text.js';
@@ -129,6 +139,7 @@ export const listWire = list;
 const view = { right: ['view', 'devices'] } as const;
 const manage = { right: ['manage', 'devices'] } as const;
 const device = required('product/id');
+/** Shared fields of the operations that read one device. */
 const viewOne = {
   ...view,
   relay: callInScope,
@@ -136,6 +147,7 @@ const viewOne = {
   send: inScope<{ device: string }>,
   commands: ['device info'],
 };
+/** Shared fields of the operations that change one device. */
 const changeOne = {
   ...manage,
   input: fields({ device }),
@@ -252,6 +264,7 @@ export const operations = [
         work.call(read, one),
         work.call(log, one),
       ]);
+      // The device has no entry, was never connected to a node, and has no queued commands (`kept`).
       if (!info.registered && info.node === undefined && info.kept === undefined) throw unknownDevice(one.device);
       work.print({ ...info, ...values, log: entries }, infoToLines(info, values, entries).join('\n'));
     },
@@ -471,6 +484,7 @@ function readHistory(input: WireInput<typeof history>, request: OperationRequest
   return request.invoke(history, inScope(input, request.caller));
 }
 
+/** Adds or changes a device on behalf of a caller. `get` rejects for a device outside the caller's scope. */
 async function putInScope(input: WireInput<typeof put>, request: OperationRequest): Promise<WireOutput<typeof put>> {
   // Commands travel through the parent, so it must be one of the caller's devices too.
   const parent = readField(input.entry, 'parent');
@@ -479,5 +493,6 @@ async function putInScope(input: WireInput<typeof put>, request: OperationReques
   }
   const isRegistered = async (): Promise<boolean> =>
     (await request.invoke(get, inScope({ device: input.device }, request.caller))).registered;
+  // The heap guard refuses a new device if the caller would use too much memory. A registered one can still change.
   return putWithinHeap(input.device, request, isRegistered, () => request.invoke(put, inScope(input, request.caller)));
 }

@@ -19,6 +19,7 @@ export async function putWithinHeap<Result extends string>(
   if (usage.isShortOfHeap(principal.owner) && !(await isRegistered())) throwRefusal(usage.refuseByHeap(principal));
   const result = await put();
   if (result === 'added') {
+    // Charge the device's record to the caller. It stays in memory after the request has ended.
     usage.left.register(principal.owner, toClusterName(principal.scope.tenant?.name, toName(device)), heapCosts.record);
   }
   return result;

@@ -13,6 +13,7 @@ export async function removeDevice(host: FeatureHost, device: DeviceName, option
   const name = toName(device);
   const withHistory = readField(options, 'history') ?? false;
   checkFlag('history', withHistory);
+  // The store of the device's past readings, events and alarms.
   const recorded = withHistory === true ? await loadRecorded(host) : undefined;
   // The history is removed first, so that after a failure the device still exists for a retry. The second removal
   // deletes what it has reported meanwhile.

@@ -55,12 +55,14 @@ import { historyTag, desiredStateTag } from './legacy-routing.js';
 /** Starts the device directory on a node, so that it can own device records and access all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
   const { parts, bus } = node;
+  // The records are divided into slots, which `placement` assigns to the nodes.
   const { clock, logger, secrets, deviceSlots: slots = 1024 } = node.environment;
   const placement = await placementOf(node);
   const [bridgeHistoryOf] = await node.loadExtensions(bridgeHistory);
   checkUsable(node);
   const events: Record<string, number> = {};
   const dataKeys = dataKeysOf(node);
+  // The current members with their `epoch`, which changes when a node restarts.
   const members = new Map<string, number>();
   const context: DirectoryContext = {
     bus,
@@ -142,9 +144,9 @@ async function openDurable(
 }
 
 /**
- * Returns a function that fetches the highest version once from each new node. Versions are clock-based numbers that
- * order the connections of a device. A node that was away has missed some, and with a slow clock its own new
- * connections would otherwise appear older than those.
+ * Returns a function that fetches the highest version once from each new node. A version is a clock-based number that
+ * orders the connections of a device. A node that was away has not seen the latest versions. If its clock is slow, its
+ * own new connections would get lower ones, and be mistaken for outdated.
  */
 function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices): () => void {
   const holders = new Holders(node);
@@ -213,8 +215,10 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
     links: node.parts.links(),
     holders: new Holders(node),
     onMissed: ({ name, reason, atMs, overlap }) => {
+      // An `overlap` is a secret rotation. It revokes nothing now, but only when the old secret expires.
       if (overlap !== undefined) return overlaps.add(overlap);
-      // The device may have reconnected with its new secret long ago, so its session is preserved.
+      // The device may have reconnected with its new secret long ago, so its stored MQTT session is preserved. `late`
+      // tells the revocation when the change really happened.
       const late = { atMs, isCheckedHere: false };
       deviceRevocationsOf(node).revoke(name, {
         why: `its device ${reason}`,
@@ -223,6 +227,7 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
         late,
       });
       if (reason === 'was removed') held.onRemoved(name, atMs, true);
+      // Stop charging the device's record to the account that created it.
       if (reason === 'was removed') usageOf(node).left.unregister(name);
     },
   });
@@ -233,6 +238,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
   const { host, index, queries, desiredGate } = devices;
   // This is registered first, because a node that has only the holder service is taken for an earlier release.
   serveSecrets(node, devices);
+  // `held` tracks the devices that are connected to this node.
   const { held } = host;
   node.rpc.register(
     holderContract,
@@ -243,7 +249,9 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
       endedSince: (sinceMs) => ended.since(sinceMs),
       revoke: ({ name, reason, atMs, overlap }) => {
         if (atMs !== undefined) ended.add({ name, reason, atMs, ...(overlap && { overlap }) });
+        // A secret rotation revokes nothing now, but only when the old secret expires.
         if (overlap !== undefined) return host.overlaps.add(overlap);
+        // The application on this node has set the secret, possibly from a hook that is checking this very login.
         const isByProgram = reason === 'has a new secret' && secretPutsOf(node).has(name);
         const isLate = atMs !== undefined && isReceivedLate(atMs, node.parts.clock.wallMs());
         const late = isLate ? { atMs, isCheckedHere: false } : undefined;
@@ -255,6 +263,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
         });
         // Without this, the pending offline update would recreate the record of the removed device.
         if (reason === 'was removed') held.onRemoved(name, atMs, isLate);
+        // Stop charging the device's record to the account that created it.
         if (reason === 'was removed') usageOf(node).left.unregister(name);
       },
       removals: (names) => host.findRemovals(names),
@@ -262,7 +271,9 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
       search: (keys) => index.find(keys),
       lastVersion: () => held.versions.last,
       has: (name) => held.find(name) !== undefined,
+      // A client at another node has sent or subscribed for a device that is connected here.
       visit: (visit) => host.visits.receive(visit),
+      // Reloads the desired state.
       refreshWishes: async () => (await desiredGate.open()).refresh(),
       list: (input) => queries.listOwned(input),
       count: (filter) => queries.countOwned(filter),

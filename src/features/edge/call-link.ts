@@ -115,6 +115,7 @@ export class CallLink {
     this.#parts.send({ kind: 'services', services: list });
   }
 
+  /** Registers and unregisters proxies, so that they match the other side's services that are allowed here. */
   #update(services: readonly ServiceDescription[]): void {
     const { register } = this.#parts;
     const allowed = new Map(services.filter(({ name }) => this.#mayCross('serve', name)).map((one) => [one.name, one]));

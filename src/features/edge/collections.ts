@@ -107,6 +107,7 @@ export class Collections {
   }
 
   #create(collection: Collection): Follower {
+    // `concerns` is where a follower raises the health warnings of the node.
     const { local, clock, logger, concerns } = this.#parts;
     const { target, isAtHub } = collection;
     const source = isAtHub ? this.#hubSource(collection) : this.#ownSource(collection);
@@ -121,6 +122,7 @@ export class Collections {
     await this.#parts.paths.check(target, this.#parts.local.definitionOf(target));
   }
 
+  /** A source in this cluster. `hostOf` returns a client of the stream's leader. */
   #ownSource({ target, stream, topics: patterns }: Collection): FollowedSource {
     const { streams } = this.#parts;
     return {
@@ -134,6 +136,8 @@ export class Collections {
         const request = { stream, from, patterns, untilNow: false, tellsProgress: true, log };
         return new PendingSource(async () => streams.hostOf(stream).read(request));
       },
+      // Called once the target has stored all records below `before`. They are acknowledged under a consumer named
+      // after the target.
       stored: (before) => {
         const request = { stream, consumer: `to.${target}`, settings: {} };
         return streams.hostOf(stream).acknowledge(request, before - 1, singleAttempt);

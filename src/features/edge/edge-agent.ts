@@ -21,6 +21,7 @@ export interface EdgeAgentParts extends StoppageParts {
   /** Connects to the first hub node that responds. */
   readonly dial: () => Promise<HubConnection>;
   readonly streams: OwnStreams;
+  /** Persists the hub's plan and the position of each transfer across restarts. */
   readonly memory: StoredPlan;
   readonly clock: Clock;
   readonly random: Random;
@@ -31,8 +32,8 @@ export interface EdgeAgentParts extends StoppageParts {
 /** Backoff between attempts to reach the hub. */
 const redial: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
 /**
- * Maximum duration of a failed attempt plus its backoff. Each unresponsive address takes 5 s of it, so an attempt with
- * more than three exceeds it.
+ * Max duration of a failed dial attempt plus the backoff after it. The backoff is shortened to stay within it. Each
+ * unresponsive address takes 5 s, so an attempt with more than three of them exceeds it by itself.
  */
 const roundMs = 15_000;
 /**
@@ -68,7 +69,10 @@ const metricsIntervalMs = 1000;
  */
 export class EdgeAgent {
   readonly #parts: EdgeAgentParts;
-  /** Transfers by `keyOf`. They outlive connections. */
+  /**
+   * Transfers by `keyOf`. They outlive connections. The `wanted` of each is the hub's request: stream, target and
+   * topics.
+   */
   readonly #upstreams = new Map<string, Upstream>();
   #hub: HubConnection | undefined;
   /** Streams last offered on the current connection. */
@@ -79,7 +83,7 @@ export class EdgeAgent {
   #planning: AbortController | undefined;
   /** Number of dial attempts scheduled since the hub last responded. */
   #tries = 0;
-  /** Number of working connections lost since one last reached `stableConnectionMs`. */
+  /** Number of working connections that were lost since the last one that lasted `stableConnectionMs`. */
   #losses = 0;
   /** Time of the hub's first response on this connection. */
   #workingSinceMs: number | undefined;
@@ -115,6 +119,8 @@ export class EdgeAgent {
     const { streams, clock } = this.#parts;
     const upstreams = [...this.#upstreams.values()].filter(({ wanted }) => wanted.stream === stream);
     if (upstreams.length > 0) return Promise.all(upstreams.map((upstream) => upstream.info()));
+    // The stream has no transfer. If the hub has not yet decided whether it collects it, all its records count as
+    // waiting.
     const found = streams.undecided().includes(stream) ? streams.find(stream) : undefined;
     if (found === undefined) return [];
     const unknownSinceMs = this.#unreachableSinceMs ?? clock.wallMs();
@@ -259,9 +265,11 @@ export class EdgeAgent {
     for (const one of requested) {
       const known = this.#upstreams.get(keyOf(one));
       if (known?.isConnectedTo(hub) === true) continue;
+      // A new transfer holds all records, from sequence 1, until the hub has reported its position.
       (known ?? this.#add(one, 1))?.connect(hub, one);
     }
-    // Release the initial holds of the collected streams. Their transfers now hold the records that they need.
+    // Until the hub has decided on a stream, all its records are held against retention. Release that hold for the
+    // collected streams, because their transfers now hold the records that they need.
     const names = new Set(requested.map(({ stream }) => stream));
     this.#parts.streams.markDecided((this.#offered ?? []).filter(({ stream }) => names.has(stream)));
     this.#save();
@@ -307,6 +315,7 @@ export class EdgeAgent {
     try {
       const infos: (UpstreamInfo & { readonly stream: string })[] = [];
       for (const stream of names) for (const info of await this.infoOf(stream)) infos.push({ ...info, stream });
+      // 0 means reachable, so an unreachable hub counts as at least 1 ms.
       const awayMs =
         this.#unreachableSinceMs === undefined ? 0 : Math.max(1, clock.wallMs() - this.#unreachableSinceMs);
       this.#metrics.update(awayMs, infos);

@@ -64,6 +64,7 @@ function openCalls(
     link.stop();
     queue.end();
   };
+  // Close the previous channel of the same edge.
   running?.get(edge)?.();
   running?.set(edge, end);
   // The link ends when the other side's messages end.

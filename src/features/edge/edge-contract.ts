@@ -89,6 +89,7 @@ export const edgeContract = defineService('scalebus.edge', {
     follow: stream<FollowRequest, Uint8Array>(),
     followed: call<FollowedPosition>({ idempotent: true }),
     feeding: call<NamedStream, readonly FeedingStream[]>({ idempotent: true }),
+    // `file` and `fileParts` download a file of the hub. `ticket` is the signed part of its URL.
     file: call<{ readonly ticket: string }, HubFile>({ idempotent: true }),
     fileParts: stream<FilePartsRequest, Uint8Array>(),
     ...deviceRequests,

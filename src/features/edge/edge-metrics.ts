@@ -28,6 +28,7 @@ const perStreamMetrics = [edgeMetrics.waiting, edgeMetrics.waitingBytes, edgeMet
 export class EdgeMetrics {
   readonly #metrics: Metrics;
   readonly #away: Gauge;
+  /** The label sets of the last update, so that the series of a stream that is gone can be removed. */
   #shown: ReadonlyMap<string, MetricLabels> = new Map();
   readonly sentBytes: Counter;
   readonly lostRecords: Counter;

@@ -48,7 +48,7 @@ import type { ServiceRequestHandler } from './service-request-handler.js';
 import { findTimeField } from '../models/device-time.js';
 import { ClientCharges } from './client-charges.js';
 
-/** A client, and the device if the caller knows it. */
+/** The origin of a message: its client, and also its device if the caller knows it. */
 interface Sender {
   readonly client: DeviceClient;
   readonly device?: DeviceRef | undefined;
@@ -111,13 +111,14 @@ export class DeviceGateway implements Startable {
    * session here can borrow one of them.
    */
   readonly #servers: DeviceServers;
+  /** The dependencies that all inboxes share. */
   readonly #inboxes: InboxDeps;
   readonly #devices: OnlineDevices;
   readonly #counters = createGatewayCounters();
   /** When a warning was last logged for each client. */
   readonly #warnedAt = new WeakMap<DeviceClient, number>();
   readonly #log: LimitedLog;
-  /** The products for which an ignored time field has been logged. */
+  /** The products for which `#warnOfIgnoredTime` has already logged its warning. */
   readonly #timeWarned = new BoundedMap<string, true>(1000);
   #lastRefused: RefusedMessage | undefined;
   #started = false;
@@ -152,6 +153,7 @@ export class DeviceGateway implements Startable {
     );
     const { usage = new Usage({ clock }), payerOf = (user) => toPayer(deps.component, user, options.quotas) } = deps;
     const charges = new ClientCharges({ usage, sessions, payerOf, countsClients: deps.payerOf === undefined });
+    // A shared component is the node's MQTT broker, whose clients also use topics that belong to no device.
     const isShared = deps.component.isShared === true;
     this.#devices = new OnlineDevices({
       charges,
@@ -175,6 +177,7 @@ export class DeviceGateway implements Startable {
       pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),
       needsLogin: deps.protocol.needsLogin === true,
       isShared,
+      // On a broker, an ordinary topic can match the `{product}/{device}/…` topics of the JSON protocol by chance.
       hasPlainTopics: isShared && protocol.name.split('+').includes('json'),
       onResponseFailed: (client, error) => this.#onResponseFailed(client, error),
       sessions,
@@ -227,6 +230,7 @@ export class DeviceGateway implements Startable {
     this.#devices.add(client);
     const inbox = new DeviceInbox(this.#inboxes, client);
     const cancelEnd = this.#closeAtLoginExpiry(client);
+    // A client that also delivers topics of no device is another broker, which may take commands for many devices.
     if (client.hasOtherTopics === true) this.#servers.add(client, inbox);
     client.listen({
       onMessage: (message) => inbox.onMessage(message),
@@ -250,12 +254,18 @@ export class DeviceGateway implements Startable {
 
   #closeAtLoginExpiry(client: DeviceClient): CancelTimer | undefined {
     const { clock } = this.#deps;
+    // `pass` holds the details of the client's login, and `untilMs` is the wall-clock time at which the login expires.
     const untilMs = client.pass?.untilMs;
     if (untilMs === undefined) return undefined;
+    // `majorityMs` is the wall-clock time according to most nodes, so a wrong local clock does not shift the expiry.
     const at = after(clock.now(), Math.max(0, untilMs - majorityMs(clock)));
     return clock.setTimer(at, () => client.close('not-authorized'));
   }
 
+  /**
+   * Authorizes a subscription and, if it is for the commands of one device, lets the client take that device over.
+   * `mayOnlyWatch` means that the subscriber may be a mere observer of the commands.
+   */
   #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayOnlyWatch: boolean): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
     // A filter for the client's own commands can also match those of its children.
@@ -273,16 +283,22 @@ export class DeviceGateway implements Startable {
       return 'not-authorized';
     }
     if (client.mayTakeOver?.(device, filter) !== false) return inbox.takeOver(device, mayOnlyWatch);
+    // The client only observes the commands for now. It takes the device over with its first message for that device.
     inbox.claims.watch(device);
     return 'granted';
   }
 
+  /**
+   * Whether the protocol allows the filter regardless of a device, for example for response topics. A granted wildcard
+   * filter can match the commands of many devices, so the client is also added to `#servers`.
+   */
   #grants(client: DeviceClient, inbox: DeviceInbox, filter: string): boolean {
     const isGranted = this.#protocol.grantsFilter(filter, client);
     if (isGranted && /[+#]/.test(filter)) this.#servers.add(client, inbox);
     return isGranted;
   }
 
+  /** Sends a command to a device that has no session here, through one of the clients in `#servers`. */
   readonly #relay: Relay = (device, route, given) => {
     const command = {
       ...given,
@@ -298,6 +314,7 @@ export class DeviceGateway implements Startable {
     this.#warn(client, 'a device may not subscribe to a filter', { filter: filter.slice(0, 200), reason });
   }
 
+  /** Warns once per product if a report has a field that looks like a timestamp, but the model does not declare it. */
   #warnOfIgnoredTime({ device, properties, timeMs }: DeviceMessage & { readonly kind: 'report' }): void {
     const { product } = device;
     const field = timeMs === undefined ? findTimeField(properties) : undefined;
@@ -311,6 +328,7 @@ export class DeviceGateway implements Startable {
     this.#deps.host.log(device, 'dropped', `the time in ${field}; ${remedy}`);
   }
 
+  /** Warns that a command failed because its only reply announced further parts, which never arrived. */
   #warnOfLonePart({ device, client }: DeviceSession): void {
     const text = 'a reply had "more": true, and no further part followed';
     const remedy = 'if such a reply is complete, give the product replyParts: false';
@@ -318,6 +336,7 @@ export class DeviceGateway implements Startable {
     this.#deps.host.log(device, 'dropped', `${text}; ${remedy}`);
   }
 
+  /** Matches a reply to its pending command, which may have been sent on a temporary session from `#servers`. */
   #onReply(session: DeviceSession, reply: PortReply): void {
     const borrowed = this.#servers.findBorrowed(session.device);
     if (borrowed !== undefined && this.#commands.handleReply(borrowed, reply) === 'matched') return;
@@ -337,14 +356,15 @@ export class DeviceGateway implements Startable {
 
   /**
    * Announces to a new subscriber that the application behind this gateway is online, for protocols whose devices wait
-   * for that (`hostState`). No state is stored, because a client that has reached this gateway has reached that
-   * application. Sending is deferred, because the filter takes effect only after this call.
+   * for that announcement (`hostState`). It is always "online", because the application is reachable whenever this
+   * gateway is. Sending is deferred, because the subscription takes effect only after this call returns.
    */
   #sendHostState(client: DeviceClient, filter: string): void {
     const {
       clock,
       protocol: { hostState },
     } = this.#deps;
+    // A pooled client is not one connection. It stands for unrelated devices, such as all HTTP requests of one user.
     if (hostState?.isInFilter(filter) !== true || client.isPooled === true || client.tenant !== undefined) return;
     clock.afterTurn(() => {
       const payload = hostState.write(true, clock.wallMs());
@@ -354,6 +374,7 @@ export class DeviceGateway implements Startable {
     });
   }
 
+  /** Counts and logs a refused message, and returns the outcome that the transport reports to the device. */
   #refuse(sender: Sender, topic: string, outcome: MessageOutcome, why: string): MessageOutcome {
     const { client } = sender;
     this.#counters.messagesRefused += 1;
@@ -364,8 +385,8 @@ export class DeviceGateway implements Startable {
     const isPlain = outcome === 'topic-invalid' && this.#deps.component.isShared === true;
     const text = isPlain ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
     this.#warn(client, text, { topic, reason: why });
-    // With replication, use `retry`: for `overloaded`, some transports acknowledge the message or make the device
-    // discard it.
+    // With replication no message may be lost, so return `retry`, which makes the device resend it. On `overloaded`,
+    // some transports acknowledge the message or make the device discard it.
     return outcome === 'overloaded' && this.#deps.durablePublisher !== undefined ? 'retry' : outcome;
   }
 
@@ -375,6 +396,7 @@ export class DeviceGateway implements Startable {
   #logDevice({ client, device }: Sender, kind: DeviceLogEntry['kind'], text: string): void {
     const { sessions, host } = this.#deps;
     if (device !== undefined) return host.log(device, kind, text);
+    // An anonymous pooled client stands for any sender, so its sessions do not identify the device.
     const [session, other] = client.isPooled === true && client.user === undefined ? [] : sessions.of(client);
     if (session !== undefined && other === undefined) host.log(session.device, kind, text);
   }
@@ -391,6 +413,7 @@ export class DeviceGateway implements Startable {
   }
 
   async #onCommand(session: DeviceSession, command: Omit<CommandRequest, 'session'>): Promise<unknown> {
+    // Flush the client's reports that are being delayed for batching, so that they do not hold up the reply.
     this.#deps.durablePublisher?.pace?.hurry(session.client.clientId);
     this.#counters.commands += 1;
     try {
@@ -399,6 +422,7 @@ export class DeviceGateway implements Startable {
       if (checked?.isRefused === true) {
         throw new ClusterError('invalid-value', checked.why ?? 'the model refuses the command');
       }
+      // `via` is the parent device that carries the messages of this device, if any.
       const via = this.#devices.find(session)?.via;
       const output = await this.#commands.run({
         session,
@@ -417,8 +441,9 @@ export class DeviceGateway implements Startable {
 }
 
 /**
- * A gateway with quotas has its own accounting. Otherwise the clients of another gateway would use up its quotas, or
- * give its rate limit a new burst with each message.
+ * Returns the account that is charged for a user's devices. A gateway with quotas gets accounts of its own, named after
+ * its address. With a shared account, the clients of another gateway would use up these quotas, or would reset the
+ * burst of the rate limit with each message.
  */
 function toPayer(component: NetworkComponent, user: string, quotas: Quotas = noQuotas): Payer {
   const hasQuotas = Object.values(quotas).some((limit) => limit !== undefined);

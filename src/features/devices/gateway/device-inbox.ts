@@ -1,11 +1,16 @@
 /**
  * The receive path of the gateway, which turns the messages of devices into events on the bus.
  *
- * A client is one sender on a transport, usually a connection. A pooled client stands for unrelated devices, such as
- * all HTTP requests with the same credentials. A session binds a device to the one client that gets its commands, and
- * that client is said to hold the device. A child is a device whose messages are carried by a parent device (`via`).
- * The directory is the cluster's store of known devices. An item is one thing that the protocol has decoded from a
- * message, such as a report, a login, a response to send (`send`) or a continuation of the decoding (`more`).
+ * Terms:
+ * - A client is one sender on a transport, usually a connection. A pooled client stands for unrelated devices, such as
+ *   all HTTP requests with the same credentials.
+ * - A session binds a device to the one client that gets its commands. That client holds the device.
+ * - A child is a device whose messages are carried by a parent device (`via`).
+ * - The directory is the cluster's store of known devices. `host` is this node's access to it.
+ * - An item is one thing that the protocol has decoded from a message, such as a report, a login, a response to send
+ *   (`send`) or a continuation of the decoding (`more`).
+ * - The outcome `taken` means that a message was accepted, and the permission `speak` allows sending as a device.
+ * - `isShared` means that the transport is the node's MQTT broker, whose clients also use ordinary topics.
  */
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import { cloneData, findDataError } from '../../../base/data.js';
@@ -55,6 +60,7 @@ type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'm
  * A payload is valid only during the transport's callback, so messages and items are copied before they wait.
  */
 export class DeviceInbox {
+  /** Tracks which devices the client has subscribed to or sent for, which decides whether it takes a device over. */
   readonly claims: ClientClaims;
   readonly #deps: InboxDeps;
   readonly #client: DeviceClient;
@@ -73,6 +79,7 @@ export class DeviceInbox {
   #delays = 0;
   #isClosed = false;
   readonly #sinceMs: number;
+  /** Applies the client's retained MQTT messages. Created on first use. */
   #retained: RetainedDevices | undefined;
 
   constructor(deps: InboxDeps, client: DeviceClient) {
@@ -84,7 +91,9 @@ export class DeviceInbox {
     this.#permissions = new ClientPermissions(client, deps.revocations, () => deps.devices.revoke(client));
   }
 
-  /** Charges the client to its user, unless it must log in first. */
+  /**
+   * Counts the client against its user's quota, and closes it if that is exceeded. Deferred if it must log in first.
+   */
   start(): void {
     const { charges, needsLogin, isShared } = this.#deps;
     if (needsLogin && !isShared) return;
@@ -143,6 +152,7 @@ export class DeviceInbox {
       }
       return outcome;
     };
+    // The lookup below would add to a queue that is already long.
     if (this.#waiting.isCrowded && this.#client.isPooled !== true) {
       return isOnlyWatching ? 'granted' : refuse('overloaded');
     }
@@ -153,6 +163,7 @@ export class DeviceInbox {
       return this.#open({ device }, previous, where) === undefined ? refuse('overloaded') : 'granted';
     };
     const verdict = host.admit(device);
+    // An observer must not take the device from a client at another node, so look up where the device is connected.
     const where = isOnlyWatching ? host.visits.find(this.claims.toVisit(device)) : 'here';
     if (typeof verdict === 'string' && typeof where === 'string') return open(verdict, where);
     const finish = async (): Promise<void> => {
@@ -191,13 +202,14 @@ export class DeviceInbox {
       // Wrapped in an object, so that the next message does not wait for the confirmation of this one.
       return { outcome: delays === this.#delays ? outcome : await outcome };
     };
+    // `runBacklog` delays the queued message while the node has paused its senders because it is behind.
     const read = turn.then(() => findWriteTimeSlice(this.#deps.clock).runBacklog(() => this.#inTurn(take)));
     return this.#waiting.hold(read, cloned.topic.length + cloned.payload.length).then(({ outcome }) => outcome);
   }
 
   /**
-   * Runs work in a time slice of the client's tenant. Work that has waited has left the slice in which its transport
-   * read it, and would otherwise all be published at the same time.
+   * Runs work within the share of event loop time that the client's tenant gets. Work that has waited no longer runs in
+   * the time slice in which the transport read it, so without this limit all of it would be published in one burst.
    */
   #inTurn<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
     return tenantTurnsOf(this.#deps.clock).admit(this.#client.tenant, work);
@@ -209,8 +221,9 @@ export class DeviceInbox {
   }
 
   /**
-   * Admits the child, if any, and then decodes the message. The parent is checked first, because a broker also forwards
-   * a message that cannot be decoded. A broker's payload stays valid, so it is not copied.
+   * Decodes a message. If the transport names a child as its sender, the directory must first confirm the child's
+   * parent, because a broker forwards even a message that cannot be decoded. Only a broker sets `child`, and its
+   * payloads stay valid, so the payload is not copied before the wait.
    */
   #read(message: TransportMessage): Outcome {
     const { child } = message;
@@ -243,6 +256,7 @@ export class DeviceInbox {
   #onDecoded(decoded: Decoded, message: TransportMessage): Outcome {
     if ('fault' in decoded) {
       this.#logUnreadable(decoded);
+      // `topic-invalid` is no error on a broker, which then handles the message as an ordinary MQTT message.
       const isOtherTopic =
         decoded.fault === 'topic-invalid' && (this.#deps.isShared || this.#client.hasOtherTopics === true);
       if (isOtherTopic) return decoded.fault;
@@ -255,6 +269,7 @@ export class DeviceInbox {
       ? this.#onItem(decoded, message)
       : this.#onItems('kind' in decoded ? [decoded] : this.#deps.publisher.order(decoded), message, 0, 'taken');
     if (delays === this.#delays) return outcome;
+    // The message had to wait. Make later messages queue behind it, unless a queue exists or their order is irrelevant.
     return typeof outcome === 'string' || this.#waiting.tail !== undefined || message.response !== undefined
       ? outcome
       : this.#waiting.hold(outcome);
@@ -302,6 +317,7 @@ export class DeviceInbox {
       const delays = this.#delays;
       const outcome = this.#onItem(item, message);
       result = combineLater(result, outcome);
+      // A report or event that is published and only awaits confirmation does not block the next item.
       const isPublished = (item.kind === 'report' || item.kind === 'event') && delays === this.#delays;
       if (typeof outcome !== 'string' && !isPublished) return continueAfter(result, index + 1);
     }
@@ -315,6 +331,7 @@ export class DeviceInbox {
     if (item.kind === 'more') return this.#readMore(item, message);
     if (item.kind === 'login') return this.#logIn(item, message);
     if (item.kind === 'unreadable') return this.#onUnreadablePart(item, message);
+    // A protocol sets `retainedAs` on an item that only repeats known state, to have it treated as a retained message.
     const source = item.retainedAs ?? (message.isRetained === true ? message.topic : undefined);
     if (source !== undefined) return this.#onRetained(item, source, message);
     if (item.kind === 'offline') return this.#onOffline(item);
@@ -339,14 +356,19 @@ export class DeviceInbox {
     return 'taken';
   }
 
+  /**
+   * Handles an item of a retained message of the topic `source`. It updates state, but is not published as an event.
+   */
   #onRetained(
     item: DeviceItem | (DecodedItem & { kind: 'offline' }),
     source: string,
     message: TransportMessage,
   ): Outcome {
+    // With `parent`, the message was replayed only to learn which children of that device are online.
     if (message.parent !== undefined && !isStateOfChild(item, message.parent)) return 'taken';
-    // Any client can mark its message with `isCopy`, and the broker forwards it. So such a message needs the same
-    // permissions as a live one.
+    // Retained events and replies are stale, so they are ignored. `isCopy` marks a message that a migration tool has
+    // copied from another broker, which changes no device. Any client can set that mark, and the broker forwards the
+    // message, so it needs the same permissions as a live one.
     if ((item.kind === 'event' || item.kind === 'reply') && message.isCopy !== true) return 'taken';
     if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
     const take = (verdict: DeviceVerdict, cloned: typeof item): Outcome => {
@@ -370,6 +392,9 @@ export class DeviceInbox {
     return (this.#retained ??= new RetainedDevices(this.#deps, this.#client, this.#sinceMs));
   }
 
+  /**
+   * Continues a deferred decoding, after fetching the data that it `needs`, or else after yielding to the event loop.
+   */
   async #readMore({ read, needs }: DecodedItem & { kind: 'more' }, message: TransportMessage): Promise<MessageOutcome> {
     const { pause, protocol, publisher } = this.#deps;
     const requester = { client: this.#client, message, allows: (device: DeviceRef) => this.allows({ device }) };
@@ -388,8 +413,8 @@ export class DeviceInbox {
   }
 
   /**
-   * Checks whether another node holds the device. A client that may not take a device over must not be able to do so by
-   * connecting to a different node.
+   * Finds out whether a client at another node holds the device, and then publishes the item. Otherwise a client that
+   * may not take the device over could do so by connecting to a different node. See `#sessionFor` for `claim`.
    */
   #onAdmitted(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim): Outcome {
     const { sessions, host } = this.#deps;
@@ -463,7 +488,8 @@ export class DeviceInbox {
     const { sessions, host } = this.#deps;
     const { device, via } = origin;
     const session = sessions.find(device);
-    // Skip the lookup for a message that the client may not send, because `#sessionFor` refuses it.
+    // A device that is online here was admitted before. A message that the client may not send needs no lookup either,
+    // because `#sessionFor` refuses it later.
     if ((session !== undefined && via === undefined) || !this.allows(origin)) return 'admitted';
     const own = (parent: DeviceVerdict): DeviceVerdict | Promise<DeviceVerdict> =>
       parent !== 'admitted' || session?.client === this.#client
@@ -530,8 +556,9 @@ export class DeviceInbox {
   }
 
   /**
-   * Opens a session. A connectionless device has only changed its address and can still reply, so its pending commands
-   * are carried over.
+   * Opens a session. If the previous client was connectionless (it has `onlineForMs`), the device has only changed its
+   * address and can still reply, so its pending commands are carried over. If no node holds the device (`nowhere`), the
+   * session yields to one that another node opens at the same time.
    */
   #open(
     origin: DeviceOrigin,
@@ -553,6 +580,7 @@ export class DeviceInbox {
       );
     }
     const { device, refusal } = login;
+    // Read before the await, so that a revocation during the login check is noticed.
     const since = this.#deps.revocations.count;
     const why = this.#permissions.principal.allows('speak', device)
       ? await this.#deps.login?.(login, this.#client).catch(errorText)
@@ -612,6 +640,7 @@ function cloneItem<Item extends DecodedItem>(item: Item): Item {
   return findDataError(item) === undefined ? Object.assign({}, item, cloneData(item)) : item;
 }
 
+/** Sets the parent (`via`) on all items that belong to the given child. */
 function withParent(decoded: Decoded, { device, via }: DeviceOrigin): Decoded {
   if ('fault' in decoded) return decoded;
   const isChild = (item: DecodedItem): boolean => 'device' in item && isSameDevice(item.device, device);
@@ -629,11 +658,15 @@ function isSameDevice(one: DeviceRef, other: DeviceRef): boolean {
 /** The outcome of a message, available now or later. */
 type Outcome = MessageOutcome | Promise<MessageOutcome>;
 
-/** Checks whether an item of a message is skipped, given the outcome of the items before it. */
+/**
+ * Whether to skip an item, given the outcome of the items before it. A response often acknowledges the message, so it
+ * is sent only if those items were accepted. Decoding stops for a client that is not authorized.
+ */
 function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean {
   return kind === 'send' ? outcome !== 'taken' : kind === 'more' && outcome === 'not-authorized';
 }
 
+/** Combines two outcomes of one message. `retry` always wins, and otherwise the first refusal does. */
 function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
   if (next === 'retry') return next;
   return before !== 'taken' || next === 'no-subscribers' ? before : next;

@@ -1,9 +1,11 @@
 /**
  * The last step of a device message in the gateway: validation, publishing and the decision to acknowledge.
  *
- * The latest values are the last value of each property of a device. They are kept in the device's record, and a backup
- * is another node that stores them too. A message lingers when it is held back briefly to share a batch with others.
- * The outcome `taken` means that a message was accepted.
+ * The latest values are the last value of each property of a device. They are stored in the device's record, and a
+ * backup is another node that stores them too. A message lingers when it is held back briefly to share a batch with
+ * others. `pace` tracks the lingering messages per client, and its `hurry` flushes them.
+ *
+ * The outcome `taken` means that a message was accepted. In the names of other modules, `keep` means to store.
  */
 import { eventTopic, reportTopic } from '../api/device-topic.js';
 import type { Clock } from '../../../base/clock.js';
@@ -53,6 +55,7 @@ export interface PublisherDeps extends ArrivalDeps {
   readonly hold?: MessageHold | undefined;
   readonly counters: GatewayCounters;
   readonly products?: Products | undefined;
+  /** Measures the time until a message is acknowledged. */
   readonly acknowledgements?: Latency | undefined;
   /** Counts and reports a message that the bus did not accept. Returns `outcome`. */
   readonly refuse: (session: Sender, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
@@ -87,6 +90,9 @@ interface DeviceEvent {
   readonly headers: TransportMessage['headers'];
 }
 
+/**
+ * The result of a publish. A `KeepOutcome` comes from the durable publisher, and must still be mapped to an outcome.
+ */
 type Published = MessageOutcome | Promise<MessageOutcome | KeepOutcome>;
 
 /** The pending work that must finish before a message is acknowledged. */
@@ -94,8 +100,8 @@ interface PendingAck {
   readonly topic: string;
   readonly published: Published;
   /**
-   * Replication of the latest values and of the progress of a rollout. Each resolves with true once a backup has stored
-   * them.
+   * Replication of the latest values and of the progress of a firmware rollout. Each promise resolves with true once a
+   * backup has stored the data. An entry is `undefined` if there is nothing to wait for.
    */
   readonly backups: readonly (Promise<boolean> | undefined)[];
 }
@@ -131,6 +137,7 @@ export class DevicePublisher {
     this.#acknowledge = acknowledge;
     this.#arrivals = new ArrivalTimes(deps);
     const { level, timeoutMs } = acknowledge;
+    // Wait at least as long as a failover takes, so that the death of a sink's node does not fail the message.
     this.#keepOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, failoverMs) };
   }
 
@@ -156,6 +163,7 @@ export class DevicePublisher {
     return checkValues(product, withDeviceTime(product, message, found));
   }
 
+  /** Returns a function that converts a time on the device's local clock to UTC. */
   #fromLocal({ device }: PublishedMessage): (clockMs: number, offsetAt: Offsets) => number {
     return (clockMs, offsetAt) =>
       this.#localTimes.toUtc(orderKeyOf(device), clockMs, offsetAt, this.#deps.clock.wallMs());
@@ -196,9 +204,11 @@ export class DevicePublisher {
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
+    // `offer` stores the latest values provisionally. The function that it returns commits or reverts them.
     const settle = timed.report && known?.attached.offer(timed.report);
     const event = toEvent(session, known, timed, message);
     const lingers = this.#mayLinger(session, timed.decoded);
+    // The device's state doubles as `memo`, a cache of the subscribers of its report topic.
     const hints = { memo: timed.decoded.kind === 'report' ? known : undefined, lingers };
     const published =
       this.#publishDurably(event, hints, timed.decoded, message) ?? this.#publishConfirmed(session, event);
@@ -276,8 +286,8 @@ export class DevicePublisher {
     const { durablePublisher } = this.#deps;
     if (durablePublisher?.isNeeded(topic, memo) !== true) return undefined;
     const id = findReportId(message, decoded);
-    // `memo` bypasses the validation of the bus, so omit it if the device sent headers. The key is part of the topic,
-    // and our own headers are short.
+    // With a `memo`, the bus skips its validation of key and headers, so omit it if the device sent headers. Otherwise
+    // skipping is safe: the key is part of the topic, which is valid, and our own headers are short.
     const options = { id, key, headers, memo: hasHeaders(message) ? undefined : memo, lingers, ...this.#keepOptions };
     return durablePublisher.keep(topic, withCopiedBytes(value, decoded), options);
   }
@@ -316,6 +326,7 @@ export class DevicePublisher {
     return undefined;
   }
 
+  /** Maps the receipt of the bus, which counts the local subscribers, nodes and groups reached, to an outcome. */
   #onAccepted(session: Sender, topic: string, { local, nodes, groups, dropped }: Receipt): MessageOutcome {
     this.#deps.counters.published += 1;
     if (local + nodes + groups > 0) return 'taken';
@@ -347,6 +358,7 @@ export class DevicePublisher {
     const { bus, counters } = this.#deps;
     const report = await bus.publishConfirmed(topic, value, { level, timeoutMs, key, headers });
     counters.published += 1;
+    // `missing` lists the subscribers that did not confirm. `isFinal` means that a retry would fail for them too.
     if (report.dropped > 0 || report.missing.some(({ isFinal }) => isFinal !== true)) {
       return this.#deps.refuse(session, topic, 'retry', unconfirmedMessage);
     }
@@ -413,6 +425,7 @@ function isAccepted(outcome: unknown): boolean {
 function withOrderHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
   // This is several times faster than a spread with an extra field.
   const all: Record<string, string> = { [orderHeader]: order };
+  // Start with a reserve for the order header and the header of a bridge.
   let [count, bytes] = [2, 256];
   for (const name in headers) {
     const text = headers[name] ?? '';
@@ -471,6 +484,7 @@ function checkValues(product: Product, message: PublishedMessage): PublishedMess
   return value === message.properties ? message : { ...message, properties: value };
 }
 
+/** Whether a value has a `__proto__` key at any depth. `isData` is the fast path: valid bus data has no such key. */
 function hasProtoKey(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null || depth >= dataDepthMax || isData(value, depth)) return false;
   return Object.hasOwn(value, '__proto__') || Object.values(value).some((inner) => hasProtoKey(inner, depth + 1));

@@ -4,6 +4,7 @@ import type { LastRoute } from '../directory/holders.js';
 import type { DeviceInbox } from './device-inbox.js';
 import { orderKeyOf } from './online-devices.js';
 
+/** The inbox of a server's client, which knows its permissions and the product for which it last sent a message. */
 type Server = Pick<DeviceInbox, 'allows' | 'claims'>;
 
 /** A temporary session that is not in the session table. `users` counts its pending commands. */
@@ -65,15 +66,19 @@ export class DeviceServers {
   }
 
   /**
-   * Finds the client that serves the device. A subscription to its commands is not enough, because other programs
-   * subscribe to them too. The server must also have the device's last client id, have sent a message for the same
-   * product, or have a shared subscription to the commands but none to the device's own topic.
+   * Finds the client that serves the device. A subscription to the device's commands is not enough, because monitoring
+   * tools subscribe to them too. The client must also meet one of these conditions:
+   * - It has the client id by which the device's last message arrived.
+   * - It has sent a message for the same product.
+   * - It is a worker: it has a shared subscription to the commands, but none to the topic on which the device
+   *   publishes.
    */
   #findServer(
     device: DeviceRef,
     { clientId, topic }: LastRoute,
     { name, input, via }: PortCommand & { readonly via: DeviceRef | undefined },
   ): DeviceClient | undefined {
+    // Encode a dummy command only to learn its topic.
     const probe = { id: 'probe', name, input, via, knownTopic: topic };
     const message = this.#servers.size === 0 ? undefined : this.#protocol.encode(device, probe);
     if (message === undefined || 'fault' in message) return undefined;
@@ -83,8 +88,8 @@ export class DeviceServers {
       if (subscription === 'none' || !server.allows({ device, via })) continue;
       if (client.clientId === clientId) return client;
       const isWorker = subscription === 'shared' && client.findSubscription?.(topic) === 'none';
-      // The client of an external broker has no subscriptions. It does not qualify by product, because the device may
-      // be at a different broker.
+      // `subscription` is undefined for the client of an external broker. Such a client does not qualify by product,
+      // because the device may be connected to a different broker.
       if (isWorker || (subscription !== undefined && server.claims.product === device.product)) found = client;
     }
     return found;

@@ -26,7 +26,7 @@ import type { DeviceServiceRequest } from '../api/service-requests.js';
 export type QueryDirectory = (request: DirectoryQuestion) => Promise<DirectoryAnswer>;
 
 export interface DirectoryRequestDeps {
-  /** The protocol's topics may also be used as ordinary topics of a broker. */
+  /** True on a broker, where an ordinary topic can match the protocol's topics without belonging to a device. */
   readonly hasPlainTopics: boolean;
   readonly host: GatewayHost;
   readonly sessions: Sessions;
@@ -66,6 +66,7 @@ export async function handleDirectoryRequest(
   request: DirectoryQuestion,
 ): Promise<DirectoryAnswer | RefusedRequest> {
   const { device, asks } = request;
+  // An `attributes` request needs both: the directory's entry, and the desired values and update from the services.
   if (asks !== undefined && asks.kind !== 'attributes') return admitAndCallService(deps, requester, device, asks);
   const name = orderKeyOf(device);
   if (!isAuthorizedFor(deps, requester, device)) return { outcome: 'not-authorized', why: name };
@@ -73,6 +74,7 @@ export async function handleDirectoryRequest(
     const attributes = (await deps.ask?.(request)) ?? {};
     // The directory returns no settings to a gateway that is not the parent of the device.
     if (asks === undefined || attributes.settings === undefined) return attributes;
+    // The byte limit is 0, because this response contains no file chunk.
     return { ...attributes, ...(await deps.services?.handle(device, asks, requester.client, 0)) };
   } catch (error) {
     return { outcome: 'retry', why: `the directory cannot answer for ${name}: ${errorText(error)}` };
@@ -95,6 +97,7 @@ async function admitAndCallService(
 ): Promise<DirectoryAnswer | RefusedRequest> {
   const { client } = requester;
   // Provisioning needs no permission besides the secret of the product, which the provisioning service verifies.
+  // `pass.enrol` is set if the client has logged in with that secret.
   const isEnrolling =
     request.kind === 'provision' && client.pass?.enrol !== undefined && findName(client.user) === refToName(device);
   if (isEnrolling || request.kind === 'provision-by-key') return callService(deps, requester, device, request);
@@ -115,6 +118,7 @@ async function admitAndCallService(
   );
 }
 
+/** Whether a name in a topic is known to belong to a device, rather than being part of an ordinary topic. */
 async function isDevice(
   { devices, sessions, host }: DirectoryRequestDeps,
   client: DeviceClient,
@@ -131,6 +135,8 @@ async function callService(
   request: DeviceServiceRequest,
 ): Promise<DirectoryAnswer | RefusedRequest> {
   const { client, message } = requester;
+  // Only connectionless clients have `onlineForMs`. Among them, HTTP and CoAP have a `response`, and plain UDP does
+  // not.
   const isDatagram = client.onlineForMs !== undefined && message.response === undefined;
   const bytesMax = isDatagram ? datagramBytesMax : (message.response?.bytesMax ?? Infinity);
   try {
@@ -138,7 +144,8 @@ async function callService(
     deps.counters.questionsAnswered += 1;
     return response;
   } catch (error) {
-    // ThingsBoard expects the failure of this request in the response body, not as a status.
+    // ThingsBoard expects the failure of this request in the response body, not as a status. An empty `message` makes
+    // `toFailure` choose the body.
     const recipient = request.kind === 'provision-by-key' ? { client, message: {} } : requester;
     return toFailure(deps, recipient, device, error);
   }
@@ -168,6 +175,7 @@ function toFailure(
     : { outcome: outcomes[code] ?? 'retry', why };
 }
 
+/** The outcome for each error code. Any other code is treated as transient, and gives `retry`. */
 const outcomes: Readonly<Record<string, MessageOutcome>> = {
   'not-found': 'topic-invalid',
   unauthorized: 'not-authorized',

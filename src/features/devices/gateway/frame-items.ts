@@ -30,6 +30,7 @@ export function addItems(
 ): void {
   const count = countFields(message);
   const { login, send } = message;
+  // Before the login, a result with only `send`, such as a challenge, belongs to no device.
   const isOnlyResponse = count === 1 && send !== undefined && identity.device === undefined;
   const origin = isOnlyResponse ? undefined : readOrigin(message, product, identity);
   if (origin !== undefined) {
@@ -40,6 +41,7 @@ export function addItems(
     }
     addContent(items, message, origin);
     if (message.online === false) items.push({ kind: 'offline', ...origin });
+    // A result without content, such as a heartbeat, still shows that the device is online.
     else if (items.length === before) items.push({ kind: 'online', ...origin });
   }
   if (send === undefined) return;
@@ -76,6 +78,7 @@ const fields: ReadonlySet<string> = new Set([
   'onlineForMs',
 ]);
 
+/** Returns the number of fields of a result. Throws unless it is an object with only known fields. */
 function countFields(message: unknown): number {
   if (message instanceof Promise) {
     // The error below reports the mistake. Handle the promise, because an unhandled rejection would end the process.

@@ -20,6 +20,7 @@ export interface GatewayCounters {
   takenOver: number;
   /** Devices that moved to another node. */
   moved: number;
+  /** Commands that were requested for devices. Each ends up in `commandsAnswered` or `commandsFailed`. */
   commands: number;
   commandsAnswered: number;
   commandsFailed: number;
@@ -29,7 +30,9 @@ export interface GatewayCounters {
   repliesUnknown: number;
   /** Responses of the protocol, such as acknowledgements, that could not be sent. */
   answersFailed: number;
-  /** Requests of devices that were served, such as for a chunk of a file. */
+  /**
+   * Requests of devices that were served, such as for a chunk of a file. `questionsFailed` counts those that failed.
+   */
   questionsAnswered: number;
   questionsFailed: number;
 }

@@ -97,6 +97,7 @@ export class GuardedProtocol implements DeviceProtocol {
   }
 
   #check(decoded: Decoded, client: DeviceClient): Decoded {
+    // A protocol that has caught an exception of user code returns it as the `cause` of its error.
     const bug = isDeviceError(decoded) ? readField(decoded, 'cause') : undefined;
     if (bug !== undefined) logHandlerBug(this.#logger, { protocol: this.name, method: 'decode' }, bug);
     if (Array.isArray(decoded) ? decoded.every(isItem) : isItem(decoded) || isDeviceError(decoded)) return decoded;

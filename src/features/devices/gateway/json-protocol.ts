@@ -71,8 +71,8 @@ export class JsonProtocol implements DeviceProtocol {
   }
 
   /**
-   * Allows subscriptions to the response topics. A pooled client (HTTP, CoAP) needs none, because its transport carries
-   * the response.
+   * Allows subscriptions to the response topics. A pooled client, which stands for many HTTP or CoAP requests, needs
+   * none, because its transport carries the response.
    */
   grantsFilter(filter: string, client: DeviceClient): boolean {
     return client.isPooled !== true && isResponseFilter(filter);
@@ -93,8 +93,8 @@ export class JsonProtocol implements DeviceProtocol {
 }
 
 /**
- * Max length of a product, device, event or command name. Bus topics are limited in length, and an escaped character
- * takes three.
+ * Max length of a product, device, event or command name. The names become part of a bus topic, whose length is limited
+ * and in which a special character is escaped as three characters.
  */
 const nameLengthMax = 64;
 
@@ -119,8 +119,8 @@ function isName(level: string | undefined): level is string {
 }
 
 /**
- * Decodes a request of a device. Refuses one that came through an external broker, which would deliver the response to
- * all its subscribers, and a retained one, which has been served before.
+ * Decodes a request of a device. Refuses one that came through an external broker (`hasOtherTopics`), which would
+ * deliver the response to all its subscribers, and a retained one, which has been served before.
  */
 function decodeRequestMessage(
   device: DeviceRef,
@@ -143,8 +143,10 @@ function decodeReport(device: DeviceRef, { payload, isPreview }: TransportMessag
     const why = `a report is a JSON object, such as {"temperature":21.5}, or a list of up to ${readingsMax} of them`;
     return withSender(device, payloadError(why));
   }
+  // A preview only needs to know which device the message is for, so the list is not expanded.
   if (isPreview === true) return { kind: 'report', device, properties: {} };
   const readings: readonly Readonly<Record<string, unknown>>[] = value;
+  // A `more` item defers the expansion of the list, so that the gateway can yield to the event loop first.
   return { kind: 'more', read: () => readings.map((properties) => ({ kind: 'report', device, properties }) as const) };
 }
 

@@ -36,13 +36,16 @@ export class LocalTimes {
     if (!this.#isNearChange(firstMs, offsetAt)) return firstMs;
     const known = this.#last.get(device);
     const last = known !== undefined && Math.abs(known.timeMs - firstMs) < nearMs ? known : undefined;
+    // An unambiguous local time has only one occurrence, so `secondMs` then equals `firstMs`.
     const [, secondMs = firstMs] = findTimesInZone(clockMs, offsetAt);
     const timeMs = isSecondOccurrence(firstMs, secondMs, last, nowMs) ? secondMs : firstMs;
     const stepMs = timeMs - (last?.timeMs ?? timeMs);
+    // A step of more than about an hour is a gap in the readings, and predicts nothing.
     this.#last.set(device, { timeMs, stepMs: Math.abs(stepMs) > hourMs + liveMs ? 0 : stepMs, arrivedMs: nowMs });
     return timeMs;
   }
 
+  /** Whether the clocks go back within `nearMs` of this time. */
   #isNearChange(timeMs: number, offsetAt: Offsets): boolean {
     const hour = Math.floor(timeMs / hourMs);
     const known = this.#hours.get(offsetAt);
@@ -56,8 +59,11 @@ export class LocalTimes {
 /** Whether an ambiguous local time means its second occurrence. */
 function isSecondOccurrence(firstMs: number, secondMs: number, last: LastReading | undefined, nowMs: number): boolean {
   const middleMs = (firstMs + secondMs) / 2;
+  // The second occurrence would still lie in the future.
   if (nowMs < middleMs) return false;
   const isBacklog = last !== undefined && nowMs - last.arrivedMs < burstMs;
+  // A single reading that arrives at about the time of the second occurrence is live.
   if (!isBacklog && Math.abs(nowMs - secondMs) <= liveMs) return true;
+  // Otherwise choose the occurrence that is closer to the time predicted from the previous reading.
   return last !== undefined && last.timeMs + last.stepMs >= middleMs;
 }

@@ -27,10 +27,13 @@ import type { ClientCharges } from './client-charges.js';
 
 export interface OnlineDevicesDeps {
   readonly host: GatewayHost;
+  /** Counts clients and devices against the quotas of their logins. */
   readonly charges: ClientCharges;
   readonly sessions: Sessions;
   readonly counters: GatewayCounters;
+  /** Sends a command to the device of a session, and resolves with its output. */
   readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
+  /** Matches a reply of a device to its pending command. */
   readonly answer: (session: DeviceSession, reply: PortReply) => void;
   readonly products: Products | undefined;
   /** Delays reports briefly to batch them. `hurry` flushes those of one client. */
@@ -49,7 +52,12 @@ export interface OnlineDevicesDeps {
  */
 export interface ReportingDevice extends TopicMemo {
   readonly reportTopic: string;
+  /** `product/id`, the key by which the bus keeps the device's events in order. */
   readonly orderKey: string;
+  /**
+   * The device's handle at the host. It orders reports, and stores their values as the device's latest values: finally
+   * (`keep`), provisionally (`offer`) and on a backup node (`backUp`).
+   */
   readonly attached: Pick<AttachedDevice, 'nextOrder' | 'keep' | 'offer' | 'backUp'>;
 }
 
@@ -63,8 +71,9 @@ export interface OnlineDevice extends ReportingDevice {
 }
 
 /**
- * The states of the online devices of all gateways. An MQTT client may report for a device that another gateway of the
- * node carries. The map is sharded, because resizing one large map would block the event loop.
+ * The states of the online devices of all gateways, because an MQTT client may report for a device that another gateway
+ * of the node carries. The map is sharded by the session's `epoch`, a sequence number, because resizing one large map
+ * would block the event loop.
  */
 const allStates = Array.from({ length: 64 }, () => new WeakMap<DeviceSession, OnlineDevice>());
 
@@ -97,6 +106,7 @@ export class OnlineDevices {
     return this.#states.size;
   }
 
+  /** Registers with the host and the session table. The host uses `relay` for commands to devices without a session. */
   start(relay: Relay): void {
     const { host, sessions } = this.#deps;
     this.#releases.push(
@@ -117,7 +127,8 @@ export class OnlineDevices {
   /** Registers a client that has connected. */
   add(client: DeviceClient): void {
     this.#clients.set(client, true);
-    // A broker calls `hurry` itself on connect, and adds its client here only with the first message.
+    // Flush the delayed reports of an earlier connection with this client id. A broker does that itself on connect, and
+    // adds its client here only with the first message.
     if (!this.#deps.isShared) this.#deps.pace?.hurry(client.clientId);
   }
 
@@ -189,6 +200,7 @@ export class OnlineDevices {
    */
   describeRemoteDevice(device: DeviceRef): ReportingDevice {
     const name = refToName(device);
+    // `held` tracks the devices that are online at this node, and its `outbox` sends updates to their records.
     const { held } = this.#deps.host;
     const { outbox } = held;
     const attached: ReportingDevice['attached'] = {
@@ -214,6 +226,7 @@ export class OnlineDevices {
     return products?.find(device.product) !== undefined || (session && this.find(session))?.hasReported === true;
   }
 
+  /** Cleans up after a session that another client on this node has taken over. The device stays online. */
   #onSession(event: SessionEvent): void {
     if (event.kind !== 'replaced') return;
     this.#deps.charges.countDevice(event.previous, -1);
@@ -223,6 +236,7 @@ export class OnlineDevices {
     this.#displace(event.previous, state?.hasReported === true);
   }
 
+  /** Announces the device to the host, and creates its state. The host calls `drop` to end the session. */
   #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin, givesWay = false, topic?: string): void {
     const { device, client } = session;
     const onReply = (reply: PortReply): void => this.#deps.answer(session, reply);
@@ -293,7 +307,8 @@ export class OnlineDevices {
    * devices or is gone.
    */
   #disconnect(client: DeviceClient, reason: 'taken-over' | 'not-authorized', why?: string): boolean {
-    // A pooled client always stays open. Closing it only forces a new check of its credentials.
+    // A pooled client stands for many connectionless senders and always stays open. Closing it only forces a new check
+    // of its credentials, so it may still have devices.
     if (client.isPooled !== true) {
       if (!this.#clients.has(client) || this.#deps.sessions.of(client).length > 0) return false;
       if (reason === 'taken-over') this.#deps.counters.takenOver += 1;
@@ -304,8 +319,9 @@ export class OnlineDevices {
 }
 
 /**
- * Whether the client may accept commands for many devices, as a LoRaWAN network server does. A device without a
- * connection fetches its commands itself, so its client does not qualify.
+ * Whether the client may accept commands for many devices, as a LoRaWAN network server does. That holds for a
+ * connection (no `onlineForMs`) and for an external broker (`hasOtherTopics`). A device without a connection fetches
+ * its commands itself, so its client does not qualify.
  */
 function mayBeServer({ onlineForMs, hasOtherTopics }: DeviceClient): boolean {
   return onlineForMs === undefined || hasOtherTopics === true;

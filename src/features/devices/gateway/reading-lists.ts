@@ -56,8 +56,12 @@ function isNewestFirst(reports: readonly Report[], products: Products | undefine
   let lastMs: number | undefined;
   let stepsBack = 0;
   for (const { device, properties, timeMs: count } of reports) {
+    // Prefer the product's time field to the item's own time. The fallback 0 is not a plausible time, so it gives
+    // `undefined`.
     const timeMs = findEpochMs(products?.find(device.product)?.findTime?.(properties, fromLocal) ?? count ?? 0);
+    // A time in the future is unusable too. Local times are exempt, because their offset has not been applied.
     if (timeMs === undefined || (localCount === 0 && timeMs > nowMs + skewMsMax)) return false;
+    // Steps back in time minus steps forward.
     stepsBack += Math.sign((lastMs ?? timeMs) - timeMs);
     lastMs = timeMs;
   }

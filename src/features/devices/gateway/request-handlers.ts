@@ -27,6 +27,7 @@ export function requestHandlersOf(
     });
   return {
     ask: (request) => devices.handleLookup(request),
+    // `keep` creates the handler once per node, and caches it under this name.
     services: host.keep('answers for devices', create),
     hold: messageHoldOf(node),
   };

@@ -60,6 +60,7 @@ export class RequestLimiter {
     }
   }
 
+  /** Resolves once capacity is reserved for the request. Rejects with `overloaded` if that takes too long. */
   #enter(bytes: number): Promise<void> {
     const clock = this.#clock;
     return new Promise((resolve, reject) => {

@@ -42,6 +42,7 @@ export class RetainedDevices {
         presenceOf: (device) => this.#presenceOf(device),
         open: (origin) => this.#open(origin),
         close: (device, reason) => this.#close(device, reason),
+        // Stores a report as the device's latest values, with its own time if that is earlier than the connection.
         keep: ({ device, properties, quality, timeMs, partial }) => {
           const storedMs = Math.min(sinceMs - 1, findReportTimeMs(timeMs, sinceMs) ?? Infinity);
           deps.host.held.storeValues(refToName(device), storedMs, goodValues(properties, quality), partial === true);
@@ -56,7 +57,8 @@ export class RetainedDevices {
    * product's model refuses it.
    */
   take(item: DecodedItem, source: string): string | undefined {
-    // The device may have moved to another parent.
+    // `isRemoved` means that a parent no longer lists this child. Ignore that if another client has the device, because
+    // it has then moved to another parent.
     if (item.kind === 'offline' && item.isRemoved === true && this.#isOfOtherClient(item.device)) return undefined;
     if (item.kind === 'online' || item.kind === 'offline') this.#states.take(item, source);
     if (item.kind !== 'report') return undefined;
@@ -105,8 +107,8 @@ export class RetainedDevices {
     const { sessions, devices, host } = this.#deps;
     const [session, name] = [sessions.find(device), refToName(device)];
     if (session !== undefined) devices.leave(session);
-    // Mark the device offline in the directory. Unlike `leave`, this does not end its session at another node, to which
-    // it may have moved.
+    // The device is not online at this node (`held`), so only mark it offline in the directory. Unlike `leave`, this
+    // does not end a session at another node, to which the device may have moved.
     else if (host.held.find(name) === undefined) host.held.release(name, { state: 'offline', reason });
   }
 }

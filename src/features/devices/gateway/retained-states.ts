@@ -28,6 +28,7 @@ export interface RetainedEffects {
 interface RetainedState {
   /** Whether each source topic says that the device is online. */
   readonly says: Map<string, boolean>;
+  /** The last report of each source topic. */
   readonly reports: Map<string, Report>;
   /** The origin with which to open the device's session. Undefined until a retained message says that it is online. */
   origin: DeviceOrigin | undefined;
@@ -50,6 +51,7 @@ export class RetainedStates {
   /** The keys of the children of each parent. A child may have been evicted from `#devices`. */
   readonly #children: BoundedMap<string, BoundedMap<string, true>>;
   readonly #devicesMax: number;
+  /** How many more reports may be tracked, over all devices. */
   #reportsLeft = reportsMax;
 
   constructor(effects: RetainedEffects, devicesMax: number) {
@@ -63,10 +65,12 @@ export class RetainedStates {
   take(item: RetainedItem, source: string): void {
     const known = this.#stateOf(item.device);
     if (item.kind === 'report') return this.#takeReport(known, item, source);
-    // With `onlineForMs`, being online depends on when the message was sent, which is unknown for a retained message.
+    // A device with `onlineForMs` is online for that long after it sent the message. The age of a retained message is
+    // unknown, so it is ignored.
     if (item.kind === 'online' && item.onlineForMs !== undefined) return;
     const isLive = this.#effects.presenceOf(item.device) === 'live';
     if (item.kind === 'offline' && isLive) {
+      // A live device goes offline only if its parent has removed it from its list of children.
       if (item.isRemoved !== true) return;
       this.#effects.close(item.device, 'reported');
     }
@@ -131,6 +135,7 @@ export class RetainedStates {
 
   #takeReport({ reports }: RetainedState, report: Report, source: string): void {
     this.#effects.keep(report);
+    // Topics that sort before `source` take precedence, so store their values again, with the first topic last.
     const overriding = [...reports].filter(([other]) => other < source).toSorted(([a], [b]) => (a < b ? 1 : -1));
     for (const [, other] of overriding) {
       const shared = Object.entries(other.properties).filter(([name]) => Object.hasOwn(report.properties, name));

@@ -58,7 +58,8 @@ export class ServiceRequestHandler {
   ): Promise<DirectoryAnswer> {
     if (request.kind === 'provision') return this.#provision(device, request, client);
     if (request.kind === 'provision-by-key') {
-      // Verify the secret first, so that unauthenticated clients use no capacity.
+      // ThingsBoard's form of provisioning, in which the request itself contains the product's key and secret. Verify
+      // the secret first, so that unauthenticated clients use no capacity.
       const admitted = (await this.#deps.loadProvisioner()).admitByKey(request, client.remote);
       return {
         issued: { accessToken: await this.#limiter.run(orderKeyOf(admitted.device), responseBytesMin, admitted.enrol) },
@@ -78,6 +79,7 @@ export class ServiceRequestHandler {
     { secretName }: RequestOfKind<'provision'>,
     { pass }: DeviceClient,
   ): Promise<DirectoryAnswer> {
+    // `enrol` issues a secret to the device. It is present only if the client has logged in with the product's secret.
     const enrol = pass?.enrol;
     if (enrol === undefined) throw new ClusterError('unauthorized', 'log in with the secret of the product first');
     const secret = await this.#limiter.run(orderKeyOf(device), responseBytesMin, () =>
@@ -87,8 +89,9 @@ export class ServiceRequestHandler {
   }
 
   /**
-   * Reads desired values and the pending update, and tolerates failures, so that settings and latest values do not
-   * depend on a service. Anything missing here reaches the device as a command.
+   * Reads the desired values and the pending update for a ThingsBoard attributes request. A failing service is
+   * tolerated, so that the device still gets the rest of the response, which comes from the directory. Whatever is
+   * missing here reaches the device later as a command.
    */
   async #readAttributes(device: DeviceRef): Promise<DirectoryAnswer> {
     const skip = (error: unknown): undefined => {
@@ -102,6 +105,7 @@ export class ServiceRequestHandler {
     return { wanted: desired, firmware };
   }
 
+  /** Reads a range of the file of the pending update, in service calls of at most `partBytesMax` each. */
   async #readFirmware(device: DeviceRef, request: RequestOfKind<'firmware-part'>, bytesMax: number): Promise<FilePart> {
     const order = await this.#run(device, 0, (all) => all.firmware(device));
     if (order === undefined) throw new ClusterError('not-found', 'the device has no open update');

@@ -66,8 +66,9 @@ export class TenantProtocol implements DeviceProtocol {
 }
 
 /**
- * Creates the JSON protocol that is tried first, so that no profile of the operator can change the meaning of a
- * tenant's JSON messages. Only a filter such as `cmnd/plug/#` is left to the other protocols.
+ * Creates the JSON protocol that is tried before all others, so that no protocol that the operator has configured can
+ * change the meaning of a tenant's JSON messages. One exception: a filter of three levels such as `cmnd/plug/#` looks
+ * like a JSON command filter, but is left to another protocol that recognizes it.
  */
 function createFirstJson(others: readonly DeviceProtocol[]): DeviceProtocol {
   const json = new JsonProtocol();
@@ -84,6 +85,7 @@ function createFirstJson(others: readonly DeviceProtocol[]): DeviceProtocol {
   };
 }
 
+/** Returns the client as the inner protocols see it, with the tenant removed from its client id and user name. */
 function toTenantClient(client: DeviceClient): DeviceClient {
   const { clientId, remote, tenant, user = '' } = client;
   return {

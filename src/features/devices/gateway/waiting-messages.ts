@@ -10,10 +10,12 @@ export class WaitingMessages {
   #bytes = 0;
   #bytesSincePause = 0;
 
+  /** True once the queue is long. Further messages are then limited by their size. */
   get isCrowded(): boolean {
     return this.#count >= waitingMax;
   }
 
+  /** True if no further message may be queued. */
   get isFull(): boolean {
     return this.isCrowded && this.#bytes >= waitingBytesMax;
   }
@@ -48,8 +50,8 @@ export class WaitingMessages {
 }
 
 /**
- * Number of queued messages beyond which more are accepted only up to `waitingBytesMax`. It is more than a broker reads
- * from one client before it waits.
+ * Number of queued messages beyond which more are accepted only up to `waitingBytesMax`. A broker stops reading from a
+ * client before it has this many messages pending, so its messages are never refused here.
  */
 const waitingMax = 128;
 const waitingBytesMax = 1_048_576;

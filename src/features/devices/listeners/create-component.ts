@@ -78,7 +78,10 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
   });
 }
 
-/** Polls the units at the other end of a dialed connection or a serial line. The plan lists them as its only modem. */
+/**
+ * Polls the Modbus units at the other end of a dialed connection or a serial line. The plan groups units by the modem
+ * that they are behind, and represents a direct connection as a single modem.
+ */
 function createModbusHandler(context: ComponentContext, plan: ModbusPlan): ConnectionHandler {
   const modem = must(plan.modems[0], 'units');
   return (connection, accept, onEnd) => {
@@ -95,6 +98,7 @@ function createModbusHandler(context: ComponentContext, plan: ModbusPlan): Conne
   };
 }
 
+/** Runs a framed protocol on a dialed TCP connection, and sends the configured greeting first. */
 function createFramedHandler({ context, plan }: ComponentDeps, framing: Framing): ConnectionHandler {
   const { device, greeting = [] } = plan.options;
   const first = typeof greeting === 'string' ? textToBytes(greeting) : Uint8Array.from(greeting);
@@ -104,17 +108,20 @@ function createFramedHandler({ context, plan }: ComponentDeps, framing: Framing)
       user: device,
       onEnd: (end) => onEnd(`the connection has ended: ${end}`),
     });
-    // A greeting that already contains the delimiter is sent unchanged.
+    // `wrap` returns `undefined` for a greeting that already contains the delimiter, which is then sent unchanged.
     if (first.length > 0) connection.write(new Framer(framing).wrap(first) ?? first);
     client.open(accept);
+    // The configuration names the device at the other end, so it can get commands before it has sent anything.
     if (device !== undefined) client.subscribe(`${device}/command/#`);
     return client;
   };
 }
 
+/** Runs an MQTT client on a dialed connection to an external broker. */
 function createBrokerHandler(deps: ComponentDeps, filters: readonly string[]): ConnectionHandler {
   const { node, context, plan, protocol, connections } = deps;
   const { user, password, clientId, share, version = '3.1.1' } = plan.options;
+  // With a shared subscription, several nodes connect, and each needs its own client id.
   const ownId = share === undefined ? clientId : clientId?.concat('-', node.name);
   const login: BrokerClientOptions['login'] = {
     level: version === '3.1.1' ? 4 : 5,
@@ -129,6 +136,7 @@ function createBrokerHandler(deps: ComponentDeps, filters: readonly string[]): C
   const guarded = new GuardedProtocol(protocol, node.parts.logger);
   const route: BrokerClientOptions['route'] = (client, handlers) =>
     share === undefined ? handlers : createSharedRoute({ bus: node.bus, protocol: guarded, share }, client, handlers);
+  // Set for a Sparkplug primary host, which announces on a topic whether it is online.
   const { hostState } = plan.protocol;
   const dial: BrokerClientOptions['dial'] = () =>
     connections.dial(plan.address, { timeoutMs: context.settings.connectTimeoutMs });

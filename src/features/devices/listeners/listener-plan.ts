@@ -61,6 +61,7 @@ export function planListener(given: DeviceListenerOptions): ListenerPlan {
   const { kind, ...place } = readUrl(given);
   const of = `a listener for ${place.scheme}://`;
   const tls = place.isSecure ? { tls: given.connect === undefined ? serverTls : clientTls } : {};
+  // The first `read` only rejects options that this transport does not have. The second one parses the values.
   read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), given, { of });
   const options: ListenerSettings = read(listenerFields, given, { of, withoutDefaults: true });
   if (options.device !== undefined) toDevice('option device', options.device);
@@ -151,6 +152,7 @@ function planTransport(
     if (filters.length === 0) {
       throw optionError('option filters', "give the topics to subscribe to, such as ['meters/#']", options.filters);
     }
+    // `hostState` is set if the node acts as a Sparkplug primary host, the application that devices report to.
     if (protocol.hostState !== undefined && options.clientId !== undefined) {
       throw new ClusterError(
         'invalid-options',
@@ -168,6 +170,7 @@ function planTransport(
     return { kind, filters: filters.map((filter) => `$share/${share}/${filter}`) };
   }
   if (kind !== 'tcp' && kind !== 'tcp-client') return { kind };
+  // A protocol with topics (`filters`) defaults to one message per line.
   const framing = options.frame ?? protocol.frame ?? (protocol.filters === undefined ? {} : { delimiter: '\n' });
   return { kind, framing: read(framingField, framing, { of: 'a listener', path: ['frame'] }) };
 }
@@ -179,6 +182,7 @@ function withHostState(filters: readonly string[], { hostState }: DeviceProtocol
     : [...filters, hostState.topic];
 }
 
+/** Throws if the chosen way of authenticating is impossible on the transport. */
 function checkLogins({ options, protocol, scheme, transport: { kind } }: ListenerPlan): void {
   if (protocol.needsLogin === true && ['http', 'coap', 'mqtt-client'].includes(kind)) {
     throw new ClusterError(
@@ -222,6 +226,7 @@ export function needsSecrets({ options, address }: ListenerPlan): boolean {
   return listen !== undefined && !checksClients && insecure !== true && isExposed;
 }
 
+/** Throws if a listening socket lacks its TLS certificate, or is reachable from other machines without any login. */
 function checkExposure(plan: ListenerPlan): void {
   const { options, protocol, isSecure } = plan;
   const { tls = {}, listen } = options;

@@ -70,8 +70,8 @@ function isConnectionless(document: ResourceDocument): boolean {
 }
 
 /**
- * Runs a listener on this node. If several nodes would connect to the same peer, they elect one, and the others stay
- * paused.
+ * Runs a listener on this node. If several nodes would connect to the same peer, they elect one (`Candidacy`), and the
+ * others stay paused.
  */
 async function runOnNode(
   node: HostNode,
@@ -84,6 +84,7 @@ async function runOnNode(
   const forThisNode = (given: DeviceListenerOptions): DeviceListenerOptions =>
     isForOneNode(given) && candidacy?.isChosen !== true ? { ...given, paused: true } : given;
   const listener = await RunningListener.start(node, forThisNode(options));
+  // Applies new options, or without an argument reapplies the current ones after the result of the election changed.
   const change = (next?: DeviceListenerOptions): Promise<void> =>
     serialize(async () => {
       await listener.update(forThisNode(next ?? options));
@@ -103,10 +104,15 @@ async function runOnNode(
   };
 }
 
+/** Whether only one node may run the listener: it connects out, and has no shared subscription to divide the work. */
 function isForOneNode({ connect, share }: DeviceListenerOptions): boolean {
   return connect !== undefined && share === undefined;
 }
 
+/**
+ * Converts a document to listener options, and loads the protocol and the `authenticate` hook if they are modules.
+ * `resources` has the node's default protocol, and the `codeKey` with which code in documents is verified.
+ */
 async function documentToOptions(
   node: HostNode,
   resources: ListenerResources,
@@ -119,7 +125,10 @@ async function documentToOptions(
   const options: Record<string, unknown> = { ...given };
   options['protocol'] =
     (await protocolOfDocument(document, node.parts.clock, codeKey)) ??
+    // A Modbus listener (`registers`) derives its own protocol, so it does not get the default one.
     (given.registers === undefined ? resources.protocol : undefined);
+  // `texts` has the fields as they were written. A field that was given with `!file` has the name of one of the
+  // `files`.
   if (files.has(String(readAnySpelling(texts, 'authenticate')))) {
     options['authenticate'] = readField(await importCode(document, 'authenticate', codeKey), 'authenticate');
     if (options['authenticate'] === undefined) {

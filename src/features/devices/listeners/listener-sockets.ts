@@ -21,7 +21,9 @@ export class ListenerSockets implements Connections {
   #handshakeMs = defaultLimits.connectTimeoutMs;
   #proxy: Layer | undefined;
   #files: WatchedFiles | undefined;
+  /** Returns the TLS layer with the current certificates. Set only for a secure listener that accepts connections. */
   #server: (() => TlsLayer) | undefined;
+  /** Returns the TLS dialer with the current certificates. Set only for a secure listener that connects out. */
   #client: (() => TlsConnections) | undefined;
 
   constructor(parts: HostParts) {
@@ -53,6 +55,7 @@ export class ListenerSockets implements Connections {
         return layer;
       });
     }
+    // Stop watching the previous certificate files, now that the new ones have loaded.
     this.stop();
     this.#files = files;
   }

@@ -119,16 +119,19 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     ...(transport.kind === 'mqtt-client' ? { messageBytesMax: 4_194_304, onlineForMs: Infinity } : {}),
     ...options,
     paused,
+    // With replication, an acknowledgement must mean that the message is stored, so none is sent for a failure.
     withholdsAcks: replicationOptionOf(node) !== undefined,
     needsLogin: protocol.needsLogin === true,
     proxies: proxiesToRanges(options.trustedProxies ?? []),
     hasTopics: protocol.filters !== undefined,
     isJson: protocol.isJson === true,
     findRoute: protocol.findRoute && guardRoutes(node, protocol),
+    // `limitGuesses` rate-limits failed logins, against password guessing.
     authenticate: authenticate && limitGuesses(guessesOf(node), 'devices', openLogin(node, authenticate)),
   };
 }
 
+/** Turns the option `authenticate` into a function. With `tokens`, a password without a user is an access token. */
 function openLogin(node: HostNode, given: Authenticate | 'directory' | 'tokens' | 'certificate'): Authenticate {
   if (given === 'certificate') return refuseRevoked(node, admitCertificate);
   const login = openDeviceLogin(node, typeof given === 'string' ? devicesOf(node).authenticate : given);

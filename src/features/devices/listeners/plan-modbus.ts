@@ -46,6 +46,7 @@ function readModems({ units, modems }: ListenerSettings, isRtu: boolean): readon
   const seen = new Set<string>();
   const list = all.map(([name, names]): Modem => {
     const option = modems === undefined ? 'option units' : `option modems.${name}`;
+    // The size that `seen` must have afterwards, unless a device is listed twice.
     const count = seen.size + Object.keys(names).length;
     for (const device of Object.values(names)) seen.add(device);
     if (Object.keys(names).length === 0 || seen.size < count) {

@@ -70,6 +70,10 @@ export class RunningListener implements DeviceListener {
     });
   }
 
+  /**
+   * Replaces the listener with a new one. On another port, the new one opens before the old one stops. Otherwise the
+   * old one must stop first, and is reopened if the new one fails.
+   */
   async #replace(plan: ListenerPlan): Promise<void> {
     const old = this.#open;
     const hasOtherPort = plan.options.listen !== undefined && !this.address.endsWith(`:${plan.address.port}`);

@@ -52,9 +52,11 @@ export function judgeClaim(present: Claim | undefined, claim: Claim, isLive: (cl
     const isNewer = claim.epoch === present.epoch ? claim.version > present.version : claim.epoch > present.epoch;
     return isNewer ? 'accepted' : 'stale';
   }
-  // An edge that one node has lost may have reconnected to another node.
+  // `unknown` means that a node has lost the edge of the device. The edge may have reconnected to another node, so such
+  // a claim never replaces that of another node.
   if (claim.state === 'unknown') return 'stale';
   const isTaken = present.session !== undefined && isLive(present);
+  // A claim without a session reports a disconnect, which must not end a live connection at another node.
   if (claim.session === undefined) return !isTaken && claim.version > present.version ? 'accepted' : 'stale';
   return !isTaken || isNewerSession(claim, present) ? 'accepted' : 'superseded';
 }
@@ -91,12 +93,13 @@ export function toNodeLostClaim(present: Claim, wallMs: number): Claim {
 }
 
 /**
- * Merges the claims from two sides of a partition. If their states differ, the odd version makes the device's node
- * announce it again.
+ * Merges the claims from two sides of a partition. If their states differ, the result gets an odd version. The device's
+ * node never issues one, so it notices that the record differs from its own claim, and announces it again.
  */
 export function mergeClaims(one: Claim | undefined, other: Claim | undefined): Claim | undefined {
   if (one === undefined || other === undefined) return one ?? other;
-  // The side that could reach the node wins over the side that declared it lost.
+  // The side that could reach the node wins over the side that declared it lost. A `node-lost` claim is at most one
+  // version above the claim that it was derived from, so subtracting 1.5 ranks it just below that claim.
   const rank = ({ version, reason }: Claim): number => (reason === 'node-lost' ? version - 1.5 : version);
   const newest = rank(other) > rank(one) ? other : one;
   return one.state === other.state ? newest : { ...newest, version: toOdd(newest.version) };
@@ -129,8 +132,8 @@ export class Versions {
   }
 
   /**
-   * Records a version from elsewhere. An application can publish any version, so one that leaves no room for counting
-   * on is ignored.
+   * Records a version that another node has issued. An application can publish any version, so a value near the limit
+   * of safe integers is ignored, because `next` could not count on from it.
    */
   see(version: number): void {
     if (Number.isInteger(version) && version < 2 ** 52) this.#last = Math.max(this.#last, version);

@@ -9,8 +9,8 @@
 export type SecretMap = Readonly<Record<string, string>>;
 
 /**
- * The period after a rotation in which the old secret is still valid. Its end does not affect logins with a secret
- * issued at `sinceMs` or later.
+ * The period after a rotation in which the old secret is still valid. `sinceMs` is the time of the rotation. At
+ * `untilMs`, clients that logged in with a secret issued before `sinceMs` are disconnected.
  */
 export interface Overlap {
   readonly sinceMs: number;
@@ -78,6 +78,7 @@ export function changeSecrets(record: SecretRecord, change: SecretChange): Secre
       : withNote(secrets, name, { secret, sinceMs: note.sinceMs, old: note.old ?? [] });
   }
   if (change.kind === 'rotate') return rotateAll(secrets, change);
+  // What remains is `issue`. A repeated request with the same secret changes nothing.
   if (note?.secret === secret) return secrets;
   const unused = { version: claim?.version ?? 0, wasOnline: claim?.session !== undefined };
   // Earlier unused secrets are dropped, so that nobody can collect secrets and use them later.
@@ -91,7 +92,8 @@ export function findEnrolRefusal({ entry = {}, claim }: SecretRecord): string | 
   const { secrets = {} } = entry;
   const isUnused = (name: string): boolean => {
     const unused = findNote(secrets, name)?.unused;
-    // An older node admits a login without updating the note, so a newer claim also counts as a use.
+    // An older node admits a login without updating the note, so a newer claim also counts as a use. If the device was
+    // online when the secret was issued, only a new session counts, because its disconnect also raises `version`.
     const seen = unused?.wasOnline === true ? claim?.session : claim?.version;
     return unused !== undefined && (seen ?? 0) <= unused.version;
   };
@@ -141,7 +143,10 @@ export function listOldSecrets(secrets: SecretMap, name: string, nowMs: number):
   return (findNote(secrets, name)?.old ?? []).filter(({ overlap }) => nowMs < overlap.untilMs);
 }
 
-/** Extends a user's change of secrets, so that it also removes the note of each secret that it replaces. */
+/**
+ * Extends a user's change of secrets, so that it also removes the note of each secret that it replaces. In a change, an
+ * empty string removes an entry.
+ */
 export function withRemovedNotes(present: SecretMap = {}, change: SecretMap = {}): SecretMap {
   const replaced = Object.keys(change).filter((name) => change[name] !== present[name] && name + noteSuffix in present);
   return { ...change, ...Object.fromEntries(replaced.map((name) => [name + noteSuffix, ''])) };

@@ -9,8 +9,8 @@ export const reconnectGraceMs = 30_000;
  */
 const outageStartToleranceMs = 15_000;
 /**
- * Cap on the time that reconnect periods add to a timeout, and separately on the time that login queues add. Both can
- * recur indefinitely.
+ * Max time by which the reconnect periods after outages extend one timeout. The same limit applies separately to the
+ * time in which logins were queued. Without it, recurring outages or queues would extend a timeout forever.
  */
 const graceMsMax = 300_000;
 /** Max stored spans. Older outages are forgotten, and no longer extend timeouts. */
@@ -24,7 +24,7 @@ const spansMax = 100;
 export class UptimeSpans {
   /** The known uptime, sorted and without overlaps. */
   spans: readonly Span[] = [];
-  /** The intervals in which logins were queued at every listening node. */
+  /** The intervals in which every listening node had a backlog of logins, so that devices could not connect. */
   #queues: readonly Span[] = [];
   readonly #startMs: number;
 
@@ -63,10 +63,12 @@ export class UptimeSpans {
     return Math.max(endMs + queuedMs, this.#addOutages(sinceMs, dueMs + queuedMs, nowMs));
   }
 
+  /** Extends `dueMs` by the outages since `sinceMs`. An outage is the gap between one span and the next, or now. */
   #addOutages(sinceMs: number, dueMs: number, nowMs: number): number {
     const { spans } = this;
     const firstMs = spans[0]?.[0] ?? nowMs;
-    // The length of the outage before the first span is unknown, as after an upgrade.
+    // The timeout began before any recorded uptime, as after an upgrade. The length of that outage is unknown, so only
+    // grant the reconnect period after it.
     let endMs = sinceMs < Math.min(firstMs, this.#startMs) ? Math.max(dueMs, firstMs + reconnectGraceMs) : dueMs;
     let latestMs = endMs + graceMsMax;
     for (const [index, [, downMs]] of spans.entries()) {

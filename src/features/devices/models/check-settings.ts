@@ -15,6 +15,7 @@ type Settings = Readonly<Record<string, unknown>>;
 export function checkSettings(product: ProductModel | undefined, given: Settings): Settings {
   const models = product?.settings;
   if (models === undefined) return given;
+  // `true` selects the strict check that commands get. The first error is left in `check.why`.
   const check = new ValueCheck(true);
   const typed = Object.entries(given).map(([name, value]) => {
     // An empty string removes a setting, even one that was set before the product declared its settings.

@@ -15,6 +15,7 @@ export interface ProductDeps {
   readonly logger: Pick<Logger, 'warn'>;
 }
 
+/** What a product counts: invalid messages, fields or events that its model does not list, and refused commands. */
 type Finding = 'invalid' | 'unknown' | 'commandsRefused';
 
 /** The name of the built-in command, event and property that firmware updates use. A model need not list them. */
@@ -53,6 +54,8 @@ export class CheckedProduct implements Product {
     properties: Readonly<Record<string, unknown>>,
     isPartial = false,
   ): Checked<Readonly<Record<string, unknown>>> {
+    // A `ValueCheck` collects the first error in `why`, and the number of unlisted fields in `unknown`. Its first
+    // argument selects the strict check for commands.
     const check = new ValueCheck(false, isPartial);
     return this.#toResult(check.fields(properties, this.#properties), check);
   }
@@ -100,7 +103,7 @@ export class CheckedProduct implements Product {
       check.why = 'the input of write is an object with at least one property';
       return input;
     }
-    // ThingsBoard announces an update in shared attributes.
+    // A firmware update is announced to ThingsBoard devices by writing `fw_…` attributes, which a model need not list.
     if (Object.keys(input).every((name) => updateAttribute.test(name) && !Object.hasOwn(properties, name))) {
       return input;
     }
@@ -120,6 +123,7 @@ export class CheckedProduct implements Product {
     if (unknown > 0) this.#count('unknown', unknown);
     if (why === undefined) return { value, why, isRefused: false };
     const isRefused = this.model.ifInvalid === 'refuse';
+    // The counter does not exist yet for the first invalid value, so this warns once per product.
     if (!isRefused && this.#counters.invalid === undefined) {
       const fields = { product: this.model.name, why };
       this.#deps.logger.warn('a value does not fit its product; such values pass, and are counted', fields);

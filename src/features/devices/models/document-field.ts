@@ -44,6 +44,7 @@ export class DocumentField {
     return this.value === undefined || this.value === '' ? undefined : this;
   }
 
+  /** Returns the child field with exactly this name. Its value is `undefined` if there is none. */
   at(name: string): DocumentField {
     const [value, typed] = [this.value, this.#typed].map((whole) =>
       isRecord(whole) ? findOwn(whole, name) : undefined,
@@ -51,7 +52,7 @@ export class DocumentField {
     return new DocumentField(value, [...this.#path, name], typed);
   }
 
-  /** Returns a child field under any accepted spelling of its name. */
+  /** Like `at`, but also accepts the other spellings of a field name, such as `one-of` for `oneOf`. */
   part(name: string): DocumentField {
     return this.at((isRecord(this.value) ? findSpelling(name, Object.keys(this.value)) : undefined) ?? name);
   }
@@ -70,7 +71,7 @@ export class DocumentField {
     return this.#read(group, Object.fromEntries(given.map(([name, field]) => [name, field.given?.value ?? null])));
   }
 
-  /** Reads a map whose secrets may refer to variables. */
+  /** Reads a map whose secrets may refer to environment variables. Errors do not quote a misplaced string. */
   secrets<S extends Shape>(
     group: Group<S>,
     options: Pick<ReadOptions, 'variables' | 'variablePrefix'>,
@@ -120,10 +121,12 @@ export class DocumentField {
     return this.#read(kinds.flag);
   }
 
+  /** Reads a string that must be one of `words`. */
   word<const Word extends string>(words: readonly Word[]): Word {
     return this.#read(choice(words, { expected: `one of ${words.join(', ')}` }));
   }
 
+  /** Returns an error which says that the field must be `what`. */
   expected(what: string): ClusterError {
     return this.error(`give ${what}${this.value === undefined ? '' : `, not ${describeGiven(this.value)}`}`);
   }

@@ -9,6 +9,8 @@ import { readEach, readListed } from './native-model.js';
  * Converts a model in DTDL 2, Azure's Digital Twins Definition Language, to the properties and commands of a product.
  * `first` is the interface of the device, and `others` are the interfaces that it refers to. Nothing is fetched. The
  * readers are generators (`Sliced`) that yield regularly, so that a large file does not block the event loop.
+ *
+ * A `DocumentField` is a cursor into the file. Its `given` is `undefined` if the value is missing or empty.
  */
 export function* readDtdlModel(first: DocumentField, others: readonly DocumentField[]): Sliced<ThingModel> {
   const reader = new DtdlReader();
@@ -43,6 +45,7 @@ class DtdlReader {
       const name = content.at('name').name();
       if (hasType(content, 'Command')) commands.push([name, yield* this.#readCommand(content, depth)]);
       else if (hasType(content, 'Component')) {
+        // A component becomes one object property, and its commands get its name as a prefix.
         const part = yield* this.readInterface(content.at('schema'), depth + 1);
         const write = Object.values(part.properties).some((property) => property.write === true);
         properties.push([name, { type: 'object', fields: part.properties, write }]);
@@ -91,6 +94,7 @@ class DtdlReader {
       : { type: 'text', oneOf: yield* readEach(values, (value) => value.text()) };
   }
 
+  /** Returns the element that a field contains inline, or refers to by its `@id`. */
   #resolve(field: DocumentField, depth: number): DocumentField {
     this.#stepsLeft -= 1;
     if (depth > 24 || this.#stepsLeft < 0) throw field.error('the model refers to itself, or is too large');

@@ -10,6 +10,9 @@ import type { DocumentField } from './document-field.js';
  * Reads the model of a product (a kind of device) in the native YAML format of scalebus: its `properties`, `events`,
  * `commands` and `settings`, with their types and limits. Like all model readers, it is a generator that yields after
  * each member, so that a large file does not block the event loop.
+ *
+ * A `DocumentField` is a cursor into the file. `at` selects a child by its exact name, and `part` by any accepted
+ * spelling. `given` is `undefined` if the value is missing or empty. `fields` reads all fields except the listed ones.
  */
 export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
   return withoutUndefined({
@@ -101,6 +104,7 @@ function* readValue(field: DocumentField): Sliced<ValueModel> {
 }
 
 function* readFields(field: DocumentField): Sliced<ValueModel> {
+  // `{ unit: V }` is a value whose `type` was forgotten, whereas `{ unit: text }` is an object with a field `unit`.
   const isTypeMissing = ['unit', 'min', 'max', 'oneOf', 'write'].some((name) => {
     const { value } = field.at(name);
     return value !== undefined && !isRecord(value) && !valueTypes.some((type) => type === value);

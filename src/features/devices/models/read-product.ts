@@ -29,9 +29,11 @@ export function* readProductInSlices(
   variables?: Variables,
 ): Sliced<ProductModel> {
   const root = new DocumentField(document, [], typed);
+  // `part` selects a child under any accepted spelling, and `given` is `undefined` if it is missing or empty.
   const foreign = root.part('kind').given === undefined ? yield* findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
   root.part('kind').given?.word(['product']);
+  // The policy consists of all fields except the listed ones, which are read separately.
   const policy = root.fields(productFields, [
     'kind',
     'name',
@@ -43,6 +45,7 @@ export function* readProductInSlices(
     'settings',
     'provisioning',
   ]);
+  // `model` imports a model of another platform, whose members the native fields extend or override.
   const base = yield* readModelField(root.part('model'));
   const own = yield* joinSteps(readNativeModel(root), membersPerSlice);
   const model: ProductModel = withoutUndefined({
@@ -53,6 +56,7 @@ export function* readProductInSlices(
     commands: merge(base.commands, own.commands),
     settings: own.settings,
   });
+  // Called only to validate the field.
   readProvisioning(root.part('provisioning'), model, variables);
   return model;
 }
@@ -85,6 +89,10 @@ function* parsed(field: DocumentField): Sliced<DocumentField> {
   }
 }
 
+/**
+ * Recognizes a model by its shape: DTDL has `@type` or `@id`, Aliyun names members by `identifier`, and JetLinks by
+ * `id`. Only DTDL may consist of several files. Returns `undefined` for anything else.
+ */
 function* findForeignModel([first, ...others]: readonly DocumentField[]): Sliced<ThingModel | undefined> {
   if (first === undefined) return undefined;
   if ((first.at('@type').given ?? first.at('@id').given) !== undefined) {

@@ -107,6 +107,7 @@ export class ValueCheck {
       const isMissing = model.fields[name]?.required === true && (findOwn(given, name) ?? undefined) === undefined;
       if (isMissing && !this.#isPartial) this.why ??= `${[...this.#path, name].join('.')} is missing`;
     }
+    // A missing object was replaced by `{}` only to check its required fields, and is returned as it was.
     return given === value ? this.fields(given, model) : value;
   }
 
@@ -115,6 +116,7 @@ export class ValueCheck {
     else this.why ??= `${this.#path.join('.')} has no field ${describeGiven(name)}; ${listNames(fields)}`;
   }
 
+  /** Records the error if it is the first one, and returns the value unchanged. */
   #fail(value: unknown, why: string): unknown {
     this.why ??= `${this.#path.join('.').slice(0, 200)} is ${describeGiven(value)}, ${why}`;
     return value;

@@ -50,6 +50,7 @@ function findSetting(source: string): { readonly name: string; readonly setting:
   const [, name = '', setting = ''] = /^([\w-]+):(.*)$/s.exec(source) ?? [];
   if (!profilesWithSetting.has(name) && name !== 'homeassistant') return undefined;
   const levels = setting.replace(/\/$/, '').split('/');
+  // The setting of Tasmota is its full topic, which must contain each placeholder exactly once.
   const placeholders = name === 'tasmota' ? ['%prefix%', '%topic%'] : [];
   const others = levels.filter((level) => !placeholders.includes(level));
   const hasPlaceholders =
@@ -84,6 +85,7 @@ export function openProtocolField(
   { fields, texts, files, source, warn }: ResourceDocument,
   clock: WallClock,
 ): Promise<DeviceProtocol> {
+  // `texts` has each value as it was written, which for `!file` is the file name. `fields` then has the file's content.
   const typed = [texts['protocol']].flat();
   const sources = [fields['protocol']].flat().map((value, index): Source => {
     const base = Array.isArray(fields['protocol']) ? ['protocol', String(index)] : ['protocol'];

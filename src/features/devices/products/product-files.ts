@@ -30,6 +30,7 @@ export async function readProductFiles(
   const fileOf = new Map<string, string>();
   const models: ProductModel[] = [];
   for (const source of await readResourceFiles(sources, undefined)) {
+    // `typed` is the same document with each scalar as it was written (`007`, not 7).
     const read = function* (document: unknown, typed: unknown): Sliced<ProductModel> {
       const model = yield* readProductInSlices(document, basename(source.file).replace(/\..*/, ''), typed, variables);
       const other = fileOf.get(model.name);

@@ -42,10 +42,12 @@ export function* readDocumentsInSlices<T>(
     const problem = document.findError();
     const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
     if (problem !== undefined) {
+      // The parser's message already explains a common mistake, and then needs no hint.
       const isExplained = findCommonYamlMistake(document.text) !== undefined;
       throw refuse([isExplained ? problem : { ...problem, message: `${problem.message}; ${hint}` }]);
     }
     try {
+      // The callback resolves `!file` references.
       const { value, typed } = document.values((name) => contentOf(findOwn(files, name)));
       yield;
       if (value !== null) results.push(yield* read(value, typed));

@@ -2,7 +2,9 @@
  * The built-in profiles for Tasmota, Zigbee2MQTT, Shelly and The Things Stack. A profile is a device protocol written
  * in YAML: `topics` maps MQTT messages to reports, events and replies, and `commands` maps commands to MQTT messages.
  * Most values are CEL expressions, in which `value` is the parsed payload and `text` the payload as a string.
- * `profile-fields.ts` documents the fields.
+ *
+ * The first matching entry wins, and an entry with only a topic skips its messages. `reply: next` treats the next
+ * matching message as the reply to a command, for devices that send no ids. `profile-fields.ts` documents all fields.
  */
 import { chirpStack } from './chirpstack-profile.js';
 
@@ -61,6 +63,7 @@ ignore: ['${cmnd?.replace('{device}', '+')}/#']
 `;
 }
 
+/** Returns the Zigbee2MQTT profile for a base topic. The bridge is the parent (`via`) of all its devices. */
 function zigbee2mqtt(base: string): string {
   // Each base topic has its own bridge.
   const bridge = base === 'zigbee2mqtt' ? 'bridge' : `${base}/bridge`;

@@ -1,6 +1,10 @@
 /**
  * The built-in profile (a device protocol written in YAML) for the MQTT integration of the LoRaWAN network server
  * ChirpStack 4, with JSON payloads. A device is named by its EUI.
+ *
+ * The first matching entry wins, and `value` is the parsed payload. An uplink is reported as its decoded object, or
+ * else as its raw data. One with neither carries only MAC commands, and just marks the device as online. An entry with
+ * only a topic skips its messages.
  */
 export const chirpStack = `product: chirpstack
 onlineFor: 25h

@@ -51,6 +51,7 @@ export class ProfileExpressions {
     }
   }
 
+  /** Compiles an optional field. Returns `undefined` if it is missing or empty. */
   find(field: DocumentField): Expression | undefined {
     return field.given && this.compile(field);
   }
@@ -76,6 +77,7 @@ export class ProfileExpressions {
 
   #compileText(given: string, field: DocumentField): Expression {
     const text = repairSpaces(given.replaceAll('\u00a0', ' ')).trim();
+    // A plain variable needs no CEL evaluation. `payload` is excluded, because its bytes must be copied.
     if (text !== 'payload' && this.#names.includes(text)) return (scope) => scope[text];
     const { valid, error } = this.#environment.check(text);
     if (!valid) {

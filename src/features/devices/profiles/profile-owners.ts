@@ -13,12 +13,14 @@ import type { TopicTemplate } from './topic-template.js';
  */
 export function profileToOwners(profile: Profile): readonly TopicOwner[] {
   const { topics, commands, ignore } = profile;
+  // The parent devices that the entries name. `viaId` is the id of the parent, and `deviceId` that of the device.
   const parents = new Set(
     topics.flatMap((entry) => (entry.viaId === undefined ? [] : nameParent(profile, entry.topic, entry.viaId))),
   );
   // If the profile has a single fixed parent (a bridge), that parent may also publish on child topics that do not name
   // it.
   const bridge = parents.size === 1 ? [...parents].filter((parent) => !/[{*]/.test(parent)) : [];
+  // For a topic that names no parent: the product whose devices may publish on it on behalf of their children.
   const parentProduct = profile.viaProduct ?? (parents.size === 0 ? undefined : (profile.product ?? '*'));
   const ofTopic = (topic: TopicTemplate): TopicOwner => {
     const device = `${productOf(profile, topic)}/${topic.names.includes('device') ? '{device}' : '*'}`;
@@ -35,7 +37,8 @@ export function profileToOwners(profile: Profile): readonly TopicOwner[] {
     skipped.some((entry) => filtersOverlap(entry.topic.filter, topic.filter));
   const any = `${profile.product ?? '*'}/*`;
   return [
-    // These come first, because a skip-only entry often exists to hide command topics from a wider entry.
+    // The first matching owner applies. These commands come first, because a skipped entry often exists only to keep
+    // their topics from matching a wider entry.
     ...commands.filter(isSkipped).map(({ topic }) => ofTopic(topic)),
     ...topics
       .filter((entry) => !skipped.includes(entry))
@@ -55,7 +58,8 @@ function ofEntry(
   const device = `${product}/${deviceId}`;
   const parent = viaId === undefined ? [] : [nameParent(profile, topic, viaId)];
   const named = [device, ...parent].filter(isSpecific);
-  // If only the payload names the device, any device of the product may publish, and the gateway checks the name.
+  // If only the payload names the device (`isCommon`), any device of the product may publish, and the gateway checks
+  // the name.
   const senders = named.length === 0 && isCommon ? [device, ...parent] : named;
   return { topic: topic.text, device, senders, ...(!parent.some(isSpecific) && { parentProduct }) };
 }
@@ -68,6 +72,7 @@ function nameParent(profile: Profile, topic: TopicTemplate, id: string): string 
   return `${profile.viaProduct ?? productOf(profile, topic)}/${id}`;
 }
 
+/** Whether a pattern names exactly one device for a given topic. */
 function isSpecific(device: string): boolean {
   return !device.split('/').includes('*');
 }

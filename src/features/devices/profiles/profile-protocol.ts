@@ -46,6 +46,7 @@ export class ProfileProtocol implements DeviceProtocol {
   readonly name: string;
   readonly filters: readonly string[];
   readonly topics: readonly TopicOwner[];
+  /** The products whose messages can carry their own timestamp. `*` stands for all. */
   readonly timedProducts: readonly string[];
   readonly #profile: Profile;
   /** The filters that devices may subscribe to: those of the command topics, and those in `ignore`. */
@@ -89,6 +90,7 @@ export class ProfileProtocol implements DeviceProtocol {
     };
   }
 
+  /** The protocols that the clients of tenants may use. A profile is always available to them. */
   get forTenants(): readonly DeviceProtocol[] {
     return [this];
   }
@@ -127,6 +129,7 @@ export class ProfileProtocol implements DeviceProtocol {
     return this.filters.some((own) => filtersOverlap(own, filter)) ? undefined : this.#findSubscriber(filter, client);
   }
 
+  /** Returns the device whose command topic the filter matches, if the client is that device. */
   #findSubscriber(filter: string, client: DeviceClient): DeviceRef | undefined {
     const { commands, remembered } = this.#profile;
     const login = findUserDevice(client);
@@ -137,6 +140,7 @@ export class ProfileProtocol implements DeviceProtocol {
       if (!isName(product) || !isName(id)) continue;
       const name = `${product}/${id}`;
       const isItself = login === undefined ? [id, name].includes(client.clientId) : client.user === name;
+      // The filter must give a value for each topic variable that a command needs to remember.
       const canWrite = topic.names.every((one) => one in names || !remembered.includes(one));
       if (!isItself || !canWrite || !client.allows({ product, id })) continue;
       if (remembered.length > 0) this.#remember(client, name, names);
@@ -145,13 +149,17 @@ export class ProfileProtocol implements DeviceProtocol {
     return undefined;
   }
 
+  /**
+   * Whether a filter belongs to this profile rather than another protocol: it overlaps a topic with a fixed first
+   * level.
+   */
   claimsFilter(filter: string): boolean {
     return [...this.#granted, ...this.filters].some((own) => !/^[+#]/.test(own) && filtersOverlap(own, filter));
   }
 
   grantsFilter(filter: string): boolean {
-    // With a leading level, `#` also matches filters that begin with `$`. Be lenient: a refusal can make a device
-    // disconnect, and a grant delivers nothing.
+    // In MQTT, `#` does not match a leading `$`. The added leading level switches that rule off. Being lenient is safe,
+    // because a grant alone delivers nothing, whereas a refusal can make a device disconnect.
     return this.#granted.some((own) => filtersOverlap(`/${own}`, `/${filter}`));
   }
 
@@ -186,12 +194,17 @@ export class ProfileProtocol implements DeviceProtocol {
     }
   }
 
+  /** Extracts the topic variables from a topic that the device has used. Earlier entries take precedence. */
   #findNames(topic: string): Scope {
     return Object.fromEntries(
       this.#profile.topics.toReversed().flatMap((entry) => Object.entries(entry.topic.match(topic) ?? {})),
     );
   }
 
+  /**
+   * Decodes a message with its matching entry, once, or with `each` once per item. A failing item does not affect the
+   * others.
+   */
   #read(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): Decoded {
     if (entry.payload !== undefined) scope['payload'] = entry.payload(scope);
     if (entry.each === undefined) return this.#readOne(entry, scope, client, message);
@@ -209,6 +222,7 @@ export class ProfileProtocol implements DeviceProtocol {
         return [];
       }
     });
+    // A preview only looks for the device of a message, so it must not change state.
     const isList = entry.retained !== undefined && entry.online !== undefined && message.isPreview !== true;
     if (isList) read.push(...this.#findRemoved(read, client, message.topic, errors.length === 0));
     return errors.length === 0 ? read : withErrors(read, errors, this.#findSender(entry, message.topic));
@@ -341,6 +355,7 @@ function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin, missin
 }
 
 function findReply(entry: TopicEntry, scope: Scope, origin: DeviceOrigin): DecodedItem | undefined {
+  // `null` means that the message is no reply, and `undefined` that it replies to the next command, without an id.
   const id = entry.reply === undefined ? null : entry.reply(scope);
   if (id === null) return undefined;
   const error = entry.error?.(scope) ?? false;
@@ -354,6 +369,7 @@ function orValue(expression: Expression | undefined, scope: Scope, missing?: Clu
   return expression === undefined ? (scope['item'] ?? scope['value']) : expression(scope, missing);
 }
 
+/** Evaluates a condition. A missing one is true. */
 function holds(condition: Expression | undefined, scope: Scope): boolean {
   const result = condition === undefined || condition(scope);
   if (typeof result !== 'boolean') throw typeError('a condition', 'true or false', result);

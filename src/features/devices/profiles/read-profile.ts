@@ -53,6 +53,7 @@ export interface Profile {
   readonly ignore: readonly string[];
 }
 
+/** The variables that every command entry can use. */
 const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
 
 /**
@@ -74,6 +75,7 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
     throw root.part('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
   }
   const known = new Set([...commandNames, ...topics.flatMap(({ topic }) => topic.names)]);
+  // The ways in which the entries match replies to commands. A command may only choose among these.
   const replies = new Set(
     fields.flatMap((field) => field.part('reply').given ?? []).map(({ value }) => (value === 'next' ? value : 'id')),
   );
@@ -94,6 +96,7 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
 }
 
 function readTopic(field: DocumentField, language: ProfileLanguage, product: string | undefined): TopicEntry {
+  // Called only for validation. In a `DocumentField`, `part` selects a child, and `given` is undefined if it is empty.
   field.fields(topicFields);
   checkFilled(field);
   checkDependencies(field);
@@ -132,12 +135,17 @@ function readTopic(field: DocumentField, language: ProfileLanguage, product: str
   return { ...compiled, topic, isSkipped, ...readIds(field, topic) };
 }
 
+/**
+ * Analyzes the `device` and `via` expressions without running them, to find how the ids depend on the topic. Topic
+ * permissions are derived from that.
+ */
 function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntry, 'deviceId' | 'viaId' | 'isCommon'> {
   const [device, via] = ['device', 'via'].map((name) => {
     const inner = field.part(name);
     if (inner.given === undefined) return names.includes(name) ? name : undefined;
     return typeof inner.value === 'number' ? `"${inner.text()}"` : inner.value;
   });
+  // The variable names that the two expressions mention.
   const words = JSON.stringify([device, via])
     .split(/[^\w.?]+/)
     .map((word) => word.split('.')[0]);
@@ -167,6 +175,7 @@ function checkFilled(field: DocumentField): void {
   }
 }
 
+/** The fields that make an entry produce something. */
 const outputFields = ['online', 'report', 'event', 'reply'];
 const fieldDependencies = {
   data: ['event'],

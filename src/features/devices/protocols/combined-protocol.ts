@@ -34,8 +34,8 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly listAnnounced: DeviceProtocol['listAnnounced'];
   readonly #protocols: readonly DeviceProtocol[];
   /**
-   * The protocols, with those that implement `yieldsTopic` moved to the end. Such a protocol lets the others go first
-   * for topics that could belong to them, as JetLinks does for those without a leading slash.
+   * The protocols in the order for ambiguous topics. A protocol that implements `yieldsTopic` comes last, because it
+   * lets the others try such a topic first. JetLinks does so for topics without a leading slash.
    */
   readonly #yieldingLast: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
@@ -87,7 +87,8 @@ export class CombinedProtocol implements DeviceProtocol {
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     let isClaimed = false;
     for (const protocol of this.#inOrder(filter)) {
-      // Several profiles can share the first levels of their topics.
+      // Once a protocol has claimed the filter as its own, only later protocols that also claim it are tried. There can
+      // be several, because profiles may share the first levels of their topics.
       const claims = protocol.claimsFilter?.(filter) === true;
       if (isClaimed && !claims) continue;
       isClaimed = claims;
@@ -121,6 +122,8 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
+    // `knownTopic` is set for a device without a session. It is the topic of an earlier message, and identifies the
+    // protocol.
     const { knownTopic } = command;
     const protocol =
       knownTopic === undefined
@@ -138,6 +141,7 @@ export class CombinedProtocol implements DeviceProtocol {
     return this.#yieldingLast.at(-1)?.yieldsTopic?.(topic) === true ? this.#yieldingLast : this.#protocols;
   }
 
+  /** Records the protocol for each device in a result, including those of a deferred decoding (`more`). */
   #rememberAll(client: DeviceClient, decoded: Decoded, protocol: DeviceProtocol): Decoded {
     if ('fault' in decoded || (this.#defaults.get(client) === protocol && !this.#mixed.has(client))) return decoded;
     const remember = (item: DecodedItem): DecodedItem => {

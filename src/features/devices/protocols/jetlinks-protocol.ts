@@ -60,7 +60,9 @@ export class JetLinksProtocol implements DeviceProtocol {
     if (toDevice.has(what)) return [];
     const read = readers.get(/^event\/[^/]{1,128}$/.test(what) ? 'event/+' : what);
     if (read === undefined && what !== 'time-sync') return unknownTopic;
+    // Only HTTP and CoAP requests have a `response`.
     const isRequest = message.response !== undefined;
+    // `direct` carries raw bytes instead of JSON.
     const body = what === 'direct' ? { data: Uint8Array.from(message.payload) } : findJsonBody(message.payload);
     if (!isRecord(body)) {
       // Without the leading slash, such a topic often belongs to another program on the broker, as in
@@ -76,7 +78,7 @@ export class JetLinksProtocol implements DeviceProtocol {
     });
   }
 
-  /** The client id of a device is its device id. Any other client is only an observer. */
+  /** A subscription identifies a device only if the client id equals the device id. Any other client is an observer. */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     const parsed = parseTopic(filter);
     if (parsed === undefined || parsed.device.product === '+' || !hasCommands(parsed)) return undefined;
@@ -92,6 +94,7 @@ export class JetLinksProtocol implements DeviceProtocol {
     return filter.startsWith('/') || filter === '#';
   }
 
+  /** A topic without the leading slash may belong to another protocol on the listener, which should try it first. */
   yieldsTopic(topic: string): boolean {
     return !topic.startsWith('/');
   }
@@ -115,12 +118,14 @@ export class JetLinksProtocol implements DeviceProtocol {
     });
     if ('fault' in payload) return payload;
     const topic = this.#toTopic({ device: via ?? device, child: via && device.id }, request.what, client);
+    // With `isPushed`, a broker sends the message even without a subscription, as JetLinks does.
     return { topic, payload, qos: 1, headers: {}, isPushed: true, reply: request.isAnswer === true ? 'none' : 'id' };
   }
 
   #toTopic({ device, child }: Pick<ParsedTopic, 'device' | 'child'>, what: string, client?: DeviceClient): string {
     const name = orderKeyOf(device);
-    // HTTP and CoAP paths never have the leading slash.
+    // HTTP and CoAP paths never have the leading slash. Their clients are pooled, but unlike the client of an external
+    // broker they have no `hasOtherTopics`.
     const isBare = this.#isBare.find(client, name) ?? (client?.isPooled === true && client.hasOtherTopics !== true);
     return `${isBare ? '' : '/'}${name}/${child === undefined ? '' : `child/${child}/`}${what}`;
   }
@@ -131,6 +136,9 @@ export class JetLinksProtocol implements DeviceProtocol {
     return { kind: 'send', message: { topic, payload, qos: 0, headers: {}, isPushed: true } };
   }
 
+  /**
+   * Calls `read` with the device that the message is about. For a child, that may first need a lookup of its product.
+   */
   #withOrigin(parsed: ParsedTopic, body: Body, client: DeviceClient, read: (origin: DeviceOrigin) => Decoded): Decoded {
     const { device, child } = parsed;
     const { timestamp, headers } = body;
@@ -183,6 +191,7 @@ function hasCommands({ isBare, child, what }: ParsedTopic): boolean {
   return !isBare || child !== undefined || what === '#' || commandPaths.has(what.split('/')[0] ?? '');
 }
 
+/** The response to an accepted HTTP or CoAP request. */
 const accepted: DecodedItem = {
   kind: 'send',
   message: { topic: '', payload: textToBytes('{"success":true}'), qos: 0, headers: {} },
@@ -201,6 +210,7 @@ const messageTypes: ReadonlyMap<string, string> = new Map([
   ['state-check/request', 'STATE_CHECK'],
   ['disconnect/request', 'DISCONNECT'],
 ]);
+/** The subtopics that the server publishes on. */
 const toDevice: ReadonlySet<string> = new Set([
   'properties/read',
   'properties/write',
@@ -208,11 +218,14 @@ const toDevice: ReadonlySet<string> = new Set([
   'time-sync/reply',
   ...[...messageTypes.keys()].map(nameToTopic),
 ]);
+/** The command subtopics and their first levels, on which a device may subscribe or poll for commands. */
 const commandPaths: ReadonlySet<string> = new Set([
   'child',
   ...[...toDevice].flatMap((what) => [what, what.split('/')[0] ?? '']),
 ]);
+/** Commands whose reply arrives on the same subtopic followed by `/reply`. */
 const withReplies = ['firmware/upgrade', 'firmware/read', 'state-check', 'disconnect'];
+/** Subtopics whose messages are published as events. */
 const asEvents = [
   'register',
   'tags',
@@ -237,11 +250,12 @@ const readers = new Map<string, (origin: DeviceOrigin, body: Body, what: string)
   ...asEvents.map((what) => [what, readAsEvent] as const),
 ]);
 
+/** The subtopics that devices publish on. */
 const fromDevice = [...readers.keys(), 'time-sync', 'child/+/#', 'child-reply/+/#'];
 
 /**
- * Removes the suffix `/request`, which distinguishes these commands from a function of the same name, such as
- * `disconnect`.
+ * Converts a command name to its subtopic. The suffix `/request` exists only in the name, where it distinguishes a
+ * built-in command from a device function such as `disconnect`.
  */
 function nameToTopic(name: string): string {
   return name.replace(/\/request$/, '');

@@ -50,6 +50,7 @@ async function readRunning(node: HostNode, id: string): Promise<ResourceInfo> {
   const resource = await find();
   if (resource === undefined) throw new ClusterError('not-found', `there is no resource ${id}`);
   const own = (await api.wait(resource.revision, 5000)).find((report) => report.node === node.name);
+  // A node's report lists only the resources that are not running properly.
   if (own === undefined || own.revision < resource.revision || own.resources.some((one) => one.id === id)) {
     throw new ClusterError('unavailable', `${id} does not run on node ${node.name}: see scalebus status`);
   }

@@ -118,10 +118,13 @@ export class Provisioner {
       throw new ClusterError('unauthorized', 'the client has logged in for another device');
     };
     const endMs = this.#findSecretExpiryMs(nameToRef(claim.name).product, claim.secret) ?? 0;
+    // `majorityMs` is the wall-clock time according to most nodes.
     const untilMs = Math.min(majorityMs(clock) + enrolMs, endMs);
+    // The client may not send for any device. Its login (`pass`) only lets it request a secret until `untilMs`.
     return { kind: 'admitted', allows: () => false, pass: { enrol, untilMs } };
   }
 
+  /** Issues a secret to the device, and records the attempt in the audit log. */
   async #enrol(claim: Claim, secretName: string): Promise<string> {
     const { name, remote } = claim;
     const usage = usageOf(this.#node);
@@ -129,6 +132,7 @@ export class Provisioner {
     const entry = { user: name, from: remoteToHost(remote), action: 'devices/provision', subject: name };
     try {
       const isUnknown = (await this.#check(claim)) === 'unknown';
+      // A new device takes memory in the directory. It is charged to the product, and refused if the heap is short.
       if (isUnknown && usage.isShortOfHeap(owner)) throwRefusal(usage.refuseByHeap({ owner, quotas: {} }));
       const secret = await this.#devices.secrets.issue(name, secretName, isUnknown);
       if (isUnknown) usage.left.register(owner, name, heapCosts.record);
@@ -177,6 +181,7 @@ const misleadingId = /[*{}\p{Cc}]|(?:^|\/)(?:\.\.?|[+#])(?:\/|$)/u;
 
 const hashKey = textToBytes('the secret of a product');
 
+/** Describes an attempt for the limiter of failed logins. All devices of a product count as one account. */
 function toGuess(product: string, { secret, remote }: Omit<Claim, 'name'>): LoginAttempt {
   return { way: 'devices', remote, account: `${product}/*`, secret };
 }

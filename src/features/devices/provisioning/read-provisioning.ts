@@ -22,6 +22,7 @@ export function readProvisioning(field: DocumentField, model: ProductModel, vari
     variables,
     variablePrefix: 'PRODUCT_',
   });
+  // A product that accepts unknown or unverifiable devices would let them in without any secret of their own.
   if ((model.ifUnknown ?? 'refuse') !== 'refuse' || model.ifUnreachable === 'accept') {
     throw field.error(
       'the product admits devices with any password: give ifUnknown and ifUnreachable no value but refuse',

@@ -57,7 +57,7 @@ function checkRotation({ rpc }: HostNode, secret: string): void {
     throw new ClusterError('invalid-options', `option secret: give at most ${secretLengthMax} characters`);
   }
   // A node of an older release would refuse the old secret immediately, and would never close the connections that used
-  // it.
+  // it. Such a node runs the device directory (`holderContract`), but not the rotation service (`secretsContract`).
   const capable = new Set(rpc.instances(secretsContract.name).map(({ node }) => node));
   const older = findMissingCapability(rpc.instances(holderContract.name), ({ node }) => capable.has(node));
   if (older.length === 0) return;

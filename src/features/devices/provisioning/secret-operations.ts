@@ -22,7 +22,11 @@ const service = {
 type DeviceRotation = Omit<DeviceRotationOptions, 'overlap'> & { readonly device: string };
 type ProductRotation = Omit<RotationOptions, 'overlap'> & { readonly product: string };
 
-/** Management operations on the secrets of devices and products. */
+/**
+ * Management operations on the secrets of devices and products. Each ties a permission (`right`) and an RPC method
+ * (`wire`) to an HTTP route and a command. `inScope` and `callInScope` limit a call to the devices that the caller's
+ * account may use, and `tenants` translates a tenant's own names to cluster-wide ones.
+ */
 export const secretOperations = [
   defineOperation({
     summary: 'rotate the secret of a device; the old one stays valid for a while',

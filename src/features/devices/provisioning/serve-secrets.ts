@@ -22,6 +22,7 @@ export function serveSecrets(node: HostNode, devices: NodeDevices): void {
     secretsContract,
     {
       rotate: async ({ device, scope, ...options }) => {
+        // `scope` lists the devices that the caller's account may use. It is undefined for an unrestricted caller.
         checkFilter({ scope });
         if (scope === undefined || matches({ scope }, await devices.get(device))) {
           return devices.rotate(device, options);

@@ -28,6 +28,7 @@ export class SessionTable implements Sessions {
   readonly #byDevice = new SplitMap<string, DeviceSession>(hashText);
   readonly #byClient = new SplitMap<DeviceClient, SmallMap<DeviceSession, true>>(({ clientId }) => hashText(clientId));
   readonly #listeners = new Listeners<SessionEvent>();
+  /** The `epoch` of the newest session. It is a sequence number that each new session increments. */
   #lastEpoch = 0;
   /**
    * Caches the last result of `find`. Handling one message looks up its device several times, and each lookup would
@@ -44,6 +45,7 @@ export class SessionTable implements Sessions {
     return this.#byDevice.size;
   }
 
+  /** Returns `undefined` if the client or the table is full. */
   open(device: DeviceRef, client: DeviceClient): DeviceSession | undefined {
     const key = deviceKey(device);
     const previous = this.#byDevice.get(key);

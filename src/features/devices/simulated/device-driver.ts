@@ -168,6 +168,7 @@ export class DeviceDriver implements DeviceEffects, LinkOwner, Dialer {
     return { nowMs: clock.now(), wallMs: clock.wallMs() };
   }
 
+  /** Runs one input of the machine, then flushes what it has published and reschedules its timer. */
   #step(work: (at: Moment) => void): void {
     if (this.#isStopped) return;
     try {

@@ -27,12 +27,17 @@ const limits = { answerMs: 30_000, inFlightMax: 100, packetBytesMax: 2 * 1024 * 
 const waitingMax = 100;
 const bufferedBytesMax = 256 * 1024;
 const filterFlags = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
+/** The failure texts of the MQTT codes Bad User Name or Password (0x86) and Not Authorized (0x87). */
 const loginRefusals = [0x86, 0x87].map((code) => `connection: ${describeServerCode(code)}`);
 
 /** Opaque value of a published message, passed to `onConfirmed` when the broker acknowledges it. */
 type Mark = object | undefined;
 
-/** One MQTT 5 connection of a simulated device. */
+/**
+ * One MQTT 5 connection of a simulated device. It is ready once the broker has granted the first subscription. The
+ * device's driver calls `start`, `subscribe`, `publish` and `end`. The methods from `connected` on are callbacks of the
+ * MQTT client.
+ */
 export class DeviceLink implements ClientOwner<Mark> {
   readonly #clock: Clock;
   readonly #connection: Connection;
@@ -88,6 +93,7 @@ export class DeviceLink implements ClientOwner<Mark> {
   }
 
   subscribed(_packetId: number, codes: readonly number[]): void {
+    // MQTT reason codes from 0x80 on are failures.
     const refusal = codes.find((code) => code >= 0x80);
     const why = refusal === undefined ? undefined : `the broker refuses a filter: ${describeServerCode(refusal)}`;
     if (this.#state !== 'connecting') return why === undefined ? undefined : this.#owner.onDropped(why);
@@ -126,6 +132,7 @@ export class DeviceLink implements ClientOwner<Mark> {
     );
   }
 
+  /** Sends queued messages as far as the in-flight limit and the socket buffer allow. */
   proceed(): void {
     if (this.#state === 'ended') return;
     const { machine } = this.#client;

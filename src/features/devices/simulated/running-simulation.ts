@@ -50,6 +50,9 @@ export class RunningSimulation implements DeviceSimulation {
   readonly #context: DriverContext;
   readonly #settings: SimulationSettings;
   readonly #drivers = new Map<string, DeviceDriver>();
+  /**
+   * Wakes the waits in `online` and `stop`: when all devices are online, at the stop, and when no connection is left.
+   */
   readonly #changes = new Listeners<void>();
   readonly #listen: Listen = (wake) => this.#changes.add(wake);
   readonly #stopped = new Pending();

@@ -39,10 +39,12 @@ export async function startSimulation(options: SimulationOptions): Promise<Devic
     const needs = `${ids.length} devices need ${ids.length + filesReserve} open files, and this process may have ${filesMax}`;
     throw new ClusterError('invalid-options', `${needs}: ${filesAdvice}`);
   }
+  // A clock whose timers keep the process alive.
   const clock = holdProcess(new NodeClock());
   const tls = toConnectTls({ ...settings.tls, ...(await readCertificates(settings.tls ?? {})) });
   const plan = { ...settings, product, createHash: () => createHash('sha256') };
   const dials = createDials(clock, settings.brokers, tls);
+  // Eight of the reserved descriptors are for downloads.
   const downloads = new HttpDownloads(clock, tls, Math.min(downloadsMax, filesLeft + 8));
   return new RunningSimulation({ clock, plan, dials, downloads }, ids, settings);
 }

@@ -27,11 +27,13 @@ export class CommandBox {
   readonly #byPath = new Map<string, Map<TransportMessage, WaitingCommand>>();
   readonly #watchers = new Map<string, CommandWatcher>();
 
+  /** Queues a command. Resolves when a transport has delivered it, and rejects if that fails or it is withdrawn. */
   put(message: TransportMessage): Promise<void> {
     return new Promise((resolve, reject) => {
       const command = { message, resolve, reject };
       const paths = pathsAbove(message.topic);
       for (const path of paths) this.#byPath.set(path, (this.#byPath.get(path) ?? new Map()).set(message, command));
+      // A watcher may take the command synchronously, so check for each path that a command is still queued.
       for (const path of paths) if (this.#byPath.has(path)) this.#watchers.get(path)?.onCommand();
     });
   }
@@ -43,6 +45,7 @@ export class CommandBox {
     return command;
   }
 
+  /** Removes and rejects a queued command. Returns false if a transport has already taken it. */
   withdraw(message: TransportMessage): boolean {
     const command = this.#byPath.get(message.topic)?.get(message);
     this.#remove(message);

@@ -31,8 +31,8 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   readonly isJson?: boolean;
   readonly findRoute?: DeviceProtocol['findRoute'];
   /**
-   * An acknowledgement must mean that the message is stored, so even one that would carry an error is withheld. @defaultValue
-   * false
+   * Set with replication, where an acknowledgement must mean that the message is stored. A failure then gets no
+   * acknowledgement at all, not even one with an error. @defaultValue false
    */
   readonly withholdsAcks?: boolean;
   readonly authenticate: Authenticate | undefined;
@@ -71,6 +71,7 @@ export const admitAll: Admission & { kind: 'admitted' } = { kind: 'admitted', al
 export class ComponentContext {
   readonly clock: Clock;
   readonly random: Random;
+  /** Notifies its listeners when the settings have changed. */
   readonly changes: Listeners<void> = new Listeners();
   readonly counters: Record<Counter, number> = {
     connections: 0,
@@ -142,6 +143,7 @@ export class ComponentContext {
     const { remote } = connection;
     const { connections } = this.counters;
     const { clientsMax, authenticate, needsLogin = false } = this.#settings;
+    // At the limit, try to close an unauthenticated connection to make room.
     const madeSpace = connections >= clientsMax && this.#unauthenticated.makeSpace(remote);
     if (!madeSpace && !this.hasCapacity(connections, remote)) return undefined;
     const drop = (): void => {
@@ -150,8 +152,8 @@ export class ComponentContext {
     };
     const unauthenticated = this.#unauthenticated.enter({ remote, drop });
     if (unauthenticated === undefined || needsLogin || authenticate !== undefined) return unauthenticated;
-    // Without logins every sender is a device, and its first messages may be as large as later ones, so their bytes are
-    // not counted.
+    // Without logins every sender is a device, and its first messages may be as large as later ones. So each read
+    // counts as a single byte against the budget of unauthenticated connections.
     return { addReceivedBytes: () => unauthenticated.addReceivedBytes(1), leave: () => unauthenticated.leave() };
   }
 
@@ -170,6 +172,7 @@ export class ComponentContext {
     }
   }
 
+  /** Wraps the user's `allows` function, so that an exception or any result other than `true` refuses the device. */
   #guard(allows: DeviceClient['allows'], { remote }: ConnectAttempt): DeviceClient['allows'] {
     return (device) => {
       try {

@@ -46,9 +46,12 @@ export class FrameClient implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
   user: string | undefined;
+  /** The transport has no subscriptions, so a device's commands go to the client of its latest message. */
   readonly takesOver = true;
+  /** How long a device stays online after a message. Set only for UDP, which has no connection. */
   readonly onlineForMs: number | undefined;
   allows: DeviceClient['allows'] = admitAll.allows;
+  /** Details of the client's login. This client never has any. */
   pass: DeviceClient['pass'];
   readonly #context: ComponentContext;
   readonly #wire: FrameWire;
@@ -90,6 +93,7 @@ export class FrameClient implements DeviceClient {
     return this.open(accept);
   }
 
+  /** Hands the client to the gateway, and starts to deliver its frames. */
   open(accept: Accept): void {
     if (this.#isClosed) return;
     if (this.#context.settings.authenticate !== undefined) this.#wire.stranger?.leave();
@@ -172,7 +176,7 @@ export class FrameClient implements DeviceClient {
     const { paused, bufferedBytesMax, idleMs } = this.#context.settings;
     if (!paused) this.#deliverBacklog();
     if (this.#isClosed) return;
-    // A datagram client outlives its device's `onlineForMs`, so that the device goes offline as silent first.
+    // A UDP client stays open for twice `onlineForMs`, so that its device goes offline by its own timeout first.
     if (this.#hasNewActivity) this.#idle.allow(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
     this.#hasNewActivity = false;
     const isReading = this.#backlog.length <= bufferedBytesMax;
@@ -207,6 +211,10 @@ export class FrameClient implements DeviceClient {
     this.proceed();
   }
 
+  /**
+   * Reacts to the gateway's outcome. A connection cannot refuse a single frame, so on `retry` it is closed to signal
+   * the failure. A UDP client is closed if none of its messages was ever accepted.
+   */
   #onOutcome(outcome: MessageOutcome): void {
     if (isAccepted(outcome)) {
       if (!this.#isKnown) this.#wire.stranger?.leave();
@@ -214,7 +222,7 @@ export class FrameClient implements DeviceClient {
       this.#hasNewActivity = true;
     } else if (this.onlineForMs === undefined) {
       if (outcome === 'retry') this.close('overloaded');
-      // Stray datagrams must not fill the table of senders.
+      // Otherwise stray datagrams would fill the listener's table of UDP clients.
     } else if (!this.#isKnown && this.#backlogCount === 0) this.close('protocol');
   }
 

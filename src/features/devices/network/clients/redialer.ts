@@ -32,6 +32,7 @@ export class Redialer implements NetworkComponent {
   readonly local: Address;
   readonly #context: ComponentContext;
   readonly #target: DialTarget;
+  /** Hands a client to the gateway. Set between `start` and `stop`. */
   #accept: Accept | undefined;
   #conversation: Conversation | undefined;
   #cancelRetry: CancelTimer | undefined;

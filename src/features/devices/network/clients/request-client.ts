@@ -24,13 +24,16 @@ const waitingBytesMax = 33_554_432;
 export class RequestClient implements DeviceClient {
   readonly clientId: string;
   readonly user: string | undefined;
+  /** There are no subscriptions, so a device's commands go to the client of its latest message. */
   readonly takesOver = true;
+  /** The client may stand for unrelated devices, so it cannot log in as one of them. */
   readonly isPooled = true;
   readonly devicesMax: number = Infinity;
   readonly box: CommandBox = new CommandBox();
   /** The address of the latest request. */
   remote = '';
   allows: DeviceClient['allows'] = admitAll.allows;
+  /** Details of the login, such as its expiry. */
   pass: DeviceClient['pass'];
   /** The credentials are checked again after this time. */
   admittedUntil = 0;
@@ -77,11 +80,12 @@ export class RequestClient implements DeviceClient {
    */
   close(end?: DisconnectReason): void {
     this.admittedUntil = 0;
-    // End the polls only for a per-device login. A whole fleet may share any other login, and must not poll again
-    // whenever one device is kicked.
+    // End the long polls only if the login belongs to one device (`product/id`). A whole fleet may share any other
+    // login, and must not have to poll again whenever the cluster disconnects one of its devices.
     if (end === 'not-authorized' && this.user?.includes('/') === true) this.box.dismissWatchers();
   }
 
+  /** Records a request. The client stays open longer than its devices stay online, even during a long poll. */
   onRequest(remote: string): this {
     this.remote = remote;
     this.#idle.allow(2 * this.onlineForMs + this.#context.settings.pollMs);
@@ -108,6 +112,7 @@ export class RequestClient implements DeviceClient {
     return outcome === 'granted' ? 'taken' : outcome;
   }
 
+  /** Really ends the client, unlike `close`: removes it from the listener and notifies the gateway. */
   end(end: DisconnectReason): void {
     const handlers = this.#handlers;
     this.#handlers = undefined;

@@ -52,7 +52,7 @@ export class RequestClients {
       return 'bad-credentials';
     }
     if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
-    // A hook can decide by address, so an admission is valid only for the host that got it. An enrolling client has
+    // The hook can decide by address, so its result is cached per host. A client that requests its first secret has
     // proved nothing yet and may control a whole address range, so it is keyed by that range.
     const host = credentials.isEnrolling === true ? [remoteToSource(remote)] : remote.slice(0, remote.lastIndexOf(':'));
     const key = JSON.stringify([user, password, isToken, certificate, host]);
@@ -85,6 +85,7 @@ export class RequestClients {
     return client;
   }
 
+  /** Returns the client for `key`, and creates it if necessary. `pass` holds the details of its login. */
   #open(key: string, { user, remote }: Credentials, pass?: RequestClient['pass']): FoundClient {
     const known = this.#clients.get(key);
     if (known !== undefined) return known.onRequest(remote);

@@ -24,6 +24,7 @@ export interface Download {
 export class BlockTransfers {
   readonly #context: ComponentContext;
   readonly #uploads: RecentMap<ByteWindow>;
+  /** Downloads in progress. `tag` is sent as the ETag, by which a client detects blocks of different bodies. */
   readonly #downloads: RecentMap<Download & { readonly tag: number }>;
   #lastTag = 0;
 
@@ -73,12 +74,14 @@ export class BlockTransfers {
     return this.download(key, { index: 0, hasMore: false, size });
   }
 
+  /** Returns the requested block of a download that `offer` has started. */
   download(key: string, { index, size }: Block): CoapResponse {
     const download = this.#downloads.get(key);
     if (download === undefined || index * size >= download.body.length) return { code: '4.08' };
     const { code, body, tag, format } = download;
     const end = (index + 1) * size;
     const hasMore = end < body.length;
+    // Setting the entry again renews its expiry.
     if (hasMore) this.#downloads.set(key, download);
     else {
       this.#downloads.delete(key);

@@ -46,6 +46,7 @@ export class CoapEndpoint {
     if (packet.ack || packet.reset) {
       this.#unconfirmed.get(`${from} ${messageId}`)?.(packet.ack ? 'acknowledged' : 'reset');
     } else if (code !== '0.00' && code.startsWith('0.')) this.#onRequest(from, packet);
+    // Any other confirmable message, such as a ping, is rejected with a reset.
     else if (packet.confirmable) this.#socket.send(from, generate({ code: '0.00', reset: true, messageId }));
   }
 
@@ -69,6 +70,7 @@ export class CoapEndpoint {
         this.#socket.send(to, bytes);
       };
       this.#unconfirmed.set(key, finish);
+      // The defaults of RFC 7252: four retransmissions, and a first timeout of two to three seconds that doubles.
       send(5, 2000 + random.below(1000));
     });
   }
@@ -124,16 +126,16 @@ export class CoapEndpoint {
   }
 
   /**
-   * Whether the request may be acknowledged only after it is stored. With replication, every ACK of a report, even an
-   * empty one, must mean that.
+   * Whether the request may be acknowledged only after it is stored. With replication (`withholdsAcks`), a device must
+   * be able to rely on any ACK of a report, even an empty one, to mean that the report is stored.
    */
   #mustStoreBeforeAck({ code }: ParsedPacket): boolean {
     return code !== '0.01' && this.#context.settings.withholdsAcks === true;
   }
 
   /**
-   * Whether to send no response, so that the device retransmits its report. This excludes block-wise uploads, whose
-   * last block cannot be repeated alone.
+   * Whether to suppress a 5.03 response, so that the device retransmits its report instead of taking the ACK for
+   * success. This excludes block-wise uploads, whose last block cannot be repeated alone.
    */
   #withholds(request: ParsedPacket, { code }: CoapResponse): boolean {
     const isReport = request.confirmable && findBlock(request, 'Block1') === undefined;
@@ -163,6 +165,7 @@ const exchangeLifetimeMs = 247_000;
  * earliest.
  */
 const piggybackMs = 1000;
+/** Max size of a message without its payload: header, token and options. */
 const headBytesMax = 1024;
 const emptyAck: CoapResponse = { code: '0.00' };
 const noPayload = Buffer.alloc(0);
@@ -184,6 +187,7 @@ function readPacket(bytes: Uint8Array): ParsedPacket | string {
     const head = bytes.subarray(0, headBytesMax + 1);
     const packet = parse(Buffer.from(head));
     const { length } = packet.token;
+    // The low four bits of the first byte declare the token length.
     if (length > 8 || length !== ((bytes[0] ?? 0) & 15)) return 'the token has a wrong length';
     const payloadStart = head.length - packet.payload.length;
     if (payloadStart > headBytesMax) return `its options have more than ${headBytesMax} bytes`;

@@ -25,6 +25,7 @@ export class CoapObserver implements CommandWatcher {
   readonly #deps: ObserverDeps;
   readonly #idle: IdleTimer;
   readonly #unwatch: Unlisten;
+  /** True while a notification or the response to the registration is in progress. */
   #isBusy = true;
   #isEnded = false;
 

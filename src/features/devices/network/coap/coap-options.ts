@@ -41,6 +41,7 @@ export function numberOption(name: OptionName, number: number): NamedOption {
 export function findBlock(packet: ParsedPacket, name: 'Block1' | 'Block2'): Block | undefined {
   const value = findNumber(packet, name);
   if (value === undefined) return undefined;
+  // The lowest three bits are the size exponent, the next bit is "more", and the remaining bits are the index.
   return { index: value >>> 4, hasMore: (value & 8) !== 0, size: Math.min(16 << (value & 7), blockBytesMax) };
 }
 
@@ -49,7 +50,10 @@ export function blockOption(name: 'Block1' | 'Block2', { index, hasMore, size }:
   return numberOption(name, index * 16 + (hasMore ? 8 : 0) + Math.log2(size) - 4);
 }
 
-/** Whether a request has a critical option that is not supported. Critical options have odd numbers. */
+/**
+ * Whether a request has a critical option that is not supported. The parser names an unknown option by its number, and
+ * critical options have odd numbers.
+ */
 export function hasUnknownOption({ options }: ParsedPacket): boolean {
   return options.some(({ name }) => unsupported.has(name) || Number(name) % 2 === 1);
 }

@@ -34,6 +34,7 @@ interface Request {
   readonly size: number;
 }
 
+/** Passed along with a message. The gateway leaves the response body in it, or the reason for a refusal (`why`). */
 type Response = NonNullable<TransportMessage['response']>;
 
 /**
@@ -48,13 +49,21 @@ interface BodyEncoding extends Pick<Request, 'key' | 'size'> {
   readonly kind: BodyKind;
 }
 
-/** Serves devices by CoAP. The path is the topic: POST and PUT send a message, and GET fetches or observes commands. */
+/**
+ * Serves devices by CoAP. The path is the topic: POST and PUT send a message to the gateway, and GET fetches or
+ * observes commands. `CoapEndpoint` handles acknowledgements and retransmission below it. Requests with the same
+ * credentials share one `RequestClient`, whose `box` queues the commands.
+ *
+ * Codes used here: 2.04 Changed, 2.05 Content, 4.02 Bad Option, 4.05 Method Not Allowed, 4.06 Not Acceptable and 4.15
+ * Unsupported Content-Format.
+ */
 export class CoapService implements DatagramService {
   readonly #context: ComponentContext;
   readonly #endpoint: CoapEndpoint;
   readonly #clients: RequestClients;
   readonly #blocks: BlockTransfers;
   readonly #observers = new Map<string, CoapObserver>();
+  /** The last value of the Observe option, a 24-bit counter by which a client orders notifications. */
   #sequence = 1;
 
   constructor(context: ComponentContext, accept: Accept, socket: DatagramSocket) {
@@ -76,6 +85,7 @@ export class CoapService implements DatagramService {
 
   #serve(from: string, packet: ParsedPacket): CoapResponse | Promise<CoapResponse> {
     if (hasUnknownOption(packet)) return { code: '4.02' };
+    // The method codes are GET 0.01, POST 0.02 and PUT 0.03, so this refuses all other methods.
     if (packet.code > put) return { code: '4.05' };
     const query = readStrings(packet, 'Uri-Query');
     const find = (name: string): string | undefined => query.find((one) => one.startsWith(name))?.slice(name.length);
@@ -90,6 +100,7 @@ export class CoapService implements DatagramService {
       const block = findBlock(packet, 'Block2');
       if (block !== undefined && block.index > 0) return this.#blocks.download(key, block);
       const request = { from, packet, client, route, key, size: block?.size ?? blockBytesMax };
+      // A route with a `payload` turns a GET into a message, such as a request for attributes.
       return method === 'send' || route.payload !== undefined ? this.#push(request) : this.#poll(request);
     };
     const credentials = { remote: from, user: find('user='), password: find('password='), certificate: undefined };
@@ -160,6 +171,7 @@ export class CoapService implements DatagramService {
     const observe = findNumber(packet, 'Observe');
     if (observe !== undefined) this.#observers.get(key)?.end();
     if (observe === 1) return noCommand;
+    // A command includes its topic, unless the route says that the protocol's own body format needs none (`isOwnForm`).
     const encoding = this.#findEncoding(request, this.#context.settings.hasTopics && route.isOwnForm !== true);
     if (encoding === undefined) return notAcceptable;
     const outcome = client.onPoll(path);
@@ -208,6 +220,7 @@ export class CoapService implements DatagramService {
    */
   #toNotification(result: CoapResponse): CoapResponse {
     this.#sequence = (this.#sequence + 1) & 0xff_ff_ff;
+    // Half of `onlineForMs`, in seconds.
     const age = Math.ceil(this.#context.settings.onlineForMs / 2000);
     return withOptions(result, numberOption('Observe', this.#sequence), numberOption('Max-Age', age));
   }

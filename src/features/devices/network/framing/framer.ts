@@ -46,6 +46,7 @@ export class Framer {
       if (bytes.length - start < this.#start.length) break;
       const size = this.#measure(bytes, start);
       if (typeof size === 'string') return size;
+      // If the size is still unknown, the frame is at least one byte longer than what has arrived.
       if ((size ?? bytes.length - start + 1) - trailer > this.#max) return `a frame has more than ${this.#max} bytes`;
       if (size === undefined || start + size > bytes.length) break;
       if (size > trailer) take(bytes.subarray(start, start + size - trailer));
@@ -89,6 +90,7 @@ export class Framer {
   }
 }
 
+/** Returns the offset just after the first occurrence of `delimiter` at or after `from`. */
 function findEnd(bytes: Uint8Array, delimiter: Uint8Array, from: number): number | undefined {
   const first = delimiter[0] ?? 0;
   for (let at = bytes.indexOf(first, from); at >= 0; at = bytes.indexOf(first, at + 1)) {
@@ -99,6 +101,10 @@ function findEnd(bytes: Uint8Array, delimiter: Uint8Array, from: number): number
   return undefined;
 }
 
+/**
+ * Returns the frame size according to its length field. `at` is the offset of that field, and `adds` corrects its
+ * value. The result has the same meaning as that of `#measure`.
+ */
 function readLength(field: LengthField, bytes: Uint8Array, start: number): number | string | undefined {
   const { at = 0, digits, adds = 0 } = field;
   const header = at + (digits ?? field.bytes ?? 0);

@@ -28,6 +28,7 @@ const delimiter = converted(textOrBytes, (given, { value }) => {
   if (!isTyped || given.length === 0 || given.length > 16) {
     throw new Error(String.raw`give 1 to 16 characters or bytes, such as "\r\n" or [0x7e]`);
   }
+  // A literal backslash means that an escape was written without the double quotes that YAML needs for it.
   if (typeof given === 'string' && /\\[nrtx0]/.test(given)) throw new Error('put an escape into double quotes');
   return given;
 });

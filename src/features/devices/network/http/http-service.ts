@@ -80,8 +80,8 @@ export class HttpService implements ConnectionService {
       body.length + chunk.length > messageBytesMax ? refuseSize() : body.add(chunk),
     );
     request.on('end', () => {
-      // Do not check `destroyed`: a device may close the connection while its request is still queued, and that request
-      // must be served.
+      // Check `isRejected` and not `destroyed`: a device may close the connection while its request is still queued,
+      // and that request must be served.
       if (!stream.isRejected) void this.#serve(exchange, body.view());
     });
   }
@@ -114,7 +114,10 @@ export class HttpService implements ConnectionService {
     const found = this.#clients.find(login);
     const client = found instanceof Promise ? await found : found;
     if (typeof client === 'string') return refuse(response, client);
+    // The client is authenticated, so release its entry (`stranger`) in the limit on unauthenticated connections. A
+    // request for a first secret (`isEnrolling`) has proved nothing yet.
     if (route.isEnrolling !== true) stream.stranger.leave();
+    // A route with `payloadAt` is a file download, and one with `payload` turns a GET into a message.
     if (route.payloadAt !== undefined) return this.#download(exchange, login, route.topic, route.payloadAt);
     if (method === 'GET' && route.payload === undefined) return this.#poll(exchange, client, route);
     const format = findFormat(request);
@@ -146,6 +149,7 @@ export class HttpService implements ConnectionService {
     payloadAt: NonNullable<RequestRoute['payloadAt']>,
   ): Promise<void> {
     const { pollMs, firstMessageMs } = this.#context.settings;
+    // The size of the file, known once the first chunk has arrived and the headers are sent.
     let size: number | undefined;
     for (let offset = 0; stream.writable; offset += downloadPartBytes) {
       stream.deadline.allow(pollMs + firstMessageMs);
@@ -155,6 +159,7 @@ export class HttpService implements ConnectionService {
       const message = { topic, payload, qos: 1, headers: noHeaders, response: result } as const;
       const outcome = typeof client === 'string' ? client : await client.onMessage(message);
       const { body = emptyBytes, fileBytes = 0, why } = result;
+      // `taken` means accepted. A different size means that the file was replaced during the download.
       if (outcome !== 'taken' || (size ?? fileBytes) !== fileBytes) {
         // Once the headers are sent, the only way to signal an error is to truncate the body.
         return size === undefined ? refuse(response, outcome, why) : void stream.destroy();
@@ -171,6 +176,7 @@ export class HttpService implements ConnectionService {
     if (this.#context.settings.isJson === true) response.setHeader('content-type', 'application/json');
   }
 
+  /** Long-polls for a command: responds with the oldest queued one, or with an empty response after the wait. */
   #poll({ stream, request, response }: Exchange, client: RequestClient, { topic: path, waitMs }: RequestRoute): void {
     const { clock, settings } = this.#context;
     if (!stream.writable) return;
@@ -185,6 +191,7 @@ export class HttpService implements ConnectionService {
     };
     const endPoll = (): void => {
       release();
+      // A route with its own `waitMs` belongs to a protocol whose devices expect 408 when no command arrives.
       response.writeHead(waitMs === undefined ? 204 : 408, { 'cache-control': 'no-store' }).end();
     };
     const onCommand = (): void => {
@@ -207,8 +214,8 @@ export class HttpService implements ConnectionService {
       after(clock.now(), requestedMs >= 0 ? Math.min(requestedMs, settings.pollMs) : 0),
       endPoll,
     );
-    // On dismissal, just end the poll. A kicked device may still have a valid password, so only its next request can be
-    // refused.
+    // A poll is dismissed when the cluster disconnects its device. Just end the poll then: the device may still have a
+    // valid password, so only the check of its next request can refuse it.
     const unwatch = client.box.watch(path, { onCommand, onReplaced: endPoll, onDismissed: endPoll });
     response.once('close', release);
     onCommand();

@@ -40,6 +40,7 @@ export class WebSocketService implements ConnectionService {
     this.#front.server.on('upgrade', (request, stream, head) => {
       if (stream instanceof ConnectionStream) void this.#upgrade(request, stream, head);
     });
+    // When the settings change, the listener may have been unpaused, so deliver the queued frames.
     context.changes.add(() => {
       for (const client of this.#clients) client.proceed();
     });
@@ -83,8 +84,9 @@ export class WebSocketService implements ConnectionService {
   }
 
   /**
-   * Whether to accept an `Origin` header. Device libraries send `file://` or the server's own address. With DNS
-   * rebinding a web page can point its own name at this server, so a host name is accepted only if logins are required.
+   * Whether to accept an `Origin` header. Device libraries send `file://` or the server's own address, so both are
+   * allowed. An own host name, as opposed to an IP address, is accepted only if logins are required, because with DNS
+   * rebinding a web page can point its name at this server.
    */
   #allowsOrigin(origin: string, host = ''): boolean {
     if (origin === 'file://' || this.#origins.includes(origin)) return true;
@@ -101,6 +103,7 @@ export class WebSocketService implements ConnectionService {
     const client: FrameClient = new FrameClient(context, {
       remote,
       user,
+      // The connection's entry in the limit on unauthenticated connections, which the client releases.
       stranger: stream.stranger,
       write: (frame) => {
         if (socket.readyState !== socket.OPEN) throw new ClusterError('unavailable', `${remote} has disconnected`);
@@ -124,6 +127,7 @@ export class WebSocketService implements ConnectionService {
       context.report('malformed', remote, error.message);
       client.onEnd('protocol');
     });
+    // 1006 means that the connection broke without a close frame.
     socket.on('close', (code) => client.onEnd(code === 1006 ? 'lost' : 'left'));
     return client;
   }

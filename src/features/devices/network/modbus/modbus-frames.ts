@@ -24,14 +24,19 @@ export interface ModbusFrames {
 /** Max size of a Modbus frame. */
 export const modbusFrameBytesMax = 260;
 
-/** Modbus TCP: a header with an id and a length. */
+/**
+ * Modbus TCP. The header has the transaction id (bytes 0-1), the protocol id 0 (2-3), the length of the remainder (4-5)
+ * and the unit id (6). The function code follows at byte 7, with its top bit set in an exception response.
+ */
 export const tcpFrames: ModbusFrames = {
   hasIds: true,
   write: ({ id, unit, body }) => joinBytes(Uint8Array.of(id >> 8, id & 0xff, 0, 0, 0, body.length + 1, unit), body),
   findResponse: ({ id, body: [code] }, bytes) => {
     for (let at = 0; at + 9 <= bytes.length; at += 1) {
+      // How many requests ago this transaction id was used. 0 is the current request.
       const age = (id - readWord(bytes, at)) & 0xff_ff;
       const end = at + 6 + (bytes[at + 5] ?? 0);
+      // Not a plausible header: try the next offset.
       if (age > lateAgeMax || readWord(bytes, at + 2) !== 0 || bytes[at + 4] !== 0 || end < at + 9) continue;
       if (age === 0 && ((bytes[at + 7] ?? 0) & 0x7f) === code) {
         return end <= bytes.length ? bytes.subarray(at + 7, end) : undefined;
@@ -83,6 +88,8 @@ export const rtuFrames: ModbusFrames = {
  */
 function findRtuSize({ body }: ModbusRequest, [, code, count]: Uint8Array): number | undefined {
   const requestCode = body[0] ?? 0;
+  // An exception response has 5 bytes, and the response to a write (codes above 4) has 8. A read response has 5 bytes
+  // plus its data, which is bits for the codes 1 and 2, and otherwise 16-bit registers.
   if (code === requestCode + 0x80) return 5;
   if (code !== requestCode) return undefined;
   if (requestCode > 4) return 8;

@@ -112,8 +112,8 @@ export class ModbusLine {
       };
       let outstanding = this.#outstanding.get(unit) ?? 0;
       this.#outstanding.delete(unit);
-      // Responses arrive in order, so the last one belongs to this request. While earlier ones are outstanding, wait
-      // for another.
+      // If earlier requests have timed out, this response may belong to one of them. Responses arrive in order, so wait
+      // for a further one. If none arrives in time, the last one received is taken as the response to this request.
       const take: OpenRequest['take'] = (response) => {
         if (outstanding === 0) return finish(response);
         outstanding -= 1;
@@ -133,6 +133,7 @@ export class ModbusLine {
     });
   }
 
+  /** Suggests a likely misconfiguration, for the message of a timeout. */
   #toHint({ byteCount }: OpenRequest): string {
     const { isRtu } = this.#plan;
     if (byteCount === 0) return isRtu ? '' : '; a converter that passes bytes through needs rtu: true';
@@ -142,6 +143,8 @@ export class ModbusLine {
 
 function readResponse(request: Uint8Array, response: Uint8Array): Uint8Array | ModbusFailure {
   const [code = 0, exception = 0] = response;
+  // The top bit of the function code marks an exception. The exceptions 10 and 11 come from a Modbus gateway that
+  // cannot reach the unit.
   if (code > 0x80) {
     const why = `exception ${exception}: ${exceptions[exception] ?? 'refused'}`;
     if (exception === 2 || exception === 3) return { why, kind: 'address' };

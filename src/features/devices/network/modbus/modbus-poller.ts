@@ -35,6 +35,7 @@ export interface PollerOptions {
 interface Unit {
   readonly unit: number;
   readonly device: DeviceRef;
+  /** When the next poll is due. */
   dueAt: MonotonicMs;
   /** The number of consecutive polls that returned no value. */
   misses: number;
@@ -58,6 +59,7 @@ export class ModbusPoller implements DeviceClient {
   readonly remote: string;
   /** The greeting of a modem. It serves as the user name, so that each modem has its own quotas. */
   readonly user: string | undefined;
+  /** Modbus has no subscriptions, so a device's commands go to the client that last reported for it. */
   readonly takesOver = true;
   /**
    * Whether the client stands for unrelated devices, and may report them offline at any node. False for a modem, whose
@@ -117,7 +119,10 @@ export class ModbusPoller implements DeviceClient {
     return this.#commands.delete(message);
   }
 
-  /** Disconnecting one unit does not close the line, which the other units still use. */
+  /**
+   * Called when the gateway wants to disconnect a device. That usually leaves the line open, because the other units
+   * still use it. It closes only if the listener stops, or if another connection has taken over all units of a modem.
+   */
   close(end: DisconnectReason): void {
     if (end === 'stopping') this.end(end, 'the listener stops');
     else if (end === 'taken-over' && !this.isPooled) this.end(end, 'another connection has all its units');
@@ -164,6 +169,7 @@ export class ModbusPoller implements DeviceClient {
     unit.isSilent = !hasValues && failures.every(({ kind }) => kind === 'silent');
     // Poll a dead unit less often, so that its timeouts do not block the line for the others.
     const backoffMs = unit.misses >= missesMax ? 10 * answerMs : 0;
+    // Keep the fixed interval, but never schedule the next poll in the past or before the backoff has ended.
     unit.dueAt = after(unit.dueAt, Math.max(everyMs, this.#context.clock.now() + backoffMs - unit.dueAt));
     if (hasValues) await this.#deliver({ kind: 'report', device, properties });
     else if (this.#units.every(({ misses, isSilent }) => misses >= missesMax && isSilent)) {
@@ -171,6 +177,9 @@ export class ModbusPoller implements DeviceClient {
     } else if (unit.misses === missesMax) await this.#deliver({ kind: 'offline', device });
   }
 
+  /**
+   * Runs the `job` that the protocol has encoded for a command: its writes, and then its reads, which form the reply.
+   */
   async #run(command: WaitingCommand): Promise<void> {
     const { job }: ModbusMessage = command.message;
     this.#commands.delete(command.message);
@@ -216,6 +225,7 @@ export class ModbusPoller implements DeviceClient {
     });
   }
 
+  /** Passes an already decoded item to the gateway. The protocol of a Modbus listener only unwraps it. */
   async #deliver(item: DecodedItem): Promise<void> {
     const message: ModbusMessage = { ...blankMessage, item };
     this.#context.counters.received += 1;

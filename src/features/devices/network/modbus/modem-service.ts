@@ -46,7 +46,9 @@ export class ModemService implements ConnectionService {
       this.#context.report('timedOut', connection.remote, `no greeting in ${settings.firstMessageMs} ms`);
       connection.destroy();
     });
+    // The greeting received so far. Undefined once it has been matched or refused.
     let first: Uint8Array | undefined = emptyBytes;
+    // Set once a poller has taken over the connection.
     let handlers: ConnectionHandlers | undefined;
     const greet = (bytes: Uint8Array): void => {
       const modem = this.#findModem(connection, bytes);
@@ -106,6 +108,7 @@ export class ModemService implements ConnectionService {
       this.#context.settings.authenticate === undefined
         ? admitAll
         : await this.#context.admit({ clientId: user ?? remote, user, password: undefined, remote, certificate });
+    // The connection may have closed during the authentication.
     if (!this.#waiting.delete(connection)) return;
     if (admission.kind === 'refused') return connection.destroy();
     // End the modem's previous connection, which a mobile network often leaves half-open.

@@ -46,6 +46,7 @@ async function readBlock(
   send: SendRequest,
   { area, address, count, registers }: RegisterBlock,
 ): Promise<readonly (readonly [string, unknown])[] | ModbusFailure> {
+  // The request is the function code, the address and the count. The response is a byte count, followed by the data.
   const response = await send(Uint8Array.of(readCodes[area], address >> 8, address & 0xff, 0, count));
   if ('why' in response) return response;
   if (response.length !== 1 + (hasBits(area) ? Math.ceil(count / 8) : 2 * count)) {

@@ -7,6 +7,7 @@ import type { Given } from '../../../../config/field.js';
 import { boolean, choice, count, either, fields, list, number, text } from '../../../../config/kinds.js';
 import { type ModbusArea, type Register, wordCounts } from './register-values.js';
 
+/** Max registers in one read request, according to the Modbus standard. */
 const countMax = 125;
 const registerAddress = count({ min: 0, max: 65_535 });
 
@@ -110,6 +111,7 @@ function toSentinel(option: string, sentinel: number | string, type: Register['t
   return bits === 64 ? raw : Number(raw);
 }
 
+/** Returns the function code for writes: 5 or 15 for a coil, 6 or 16 for one register, and 16 for several. */
 function toWriteCode(option: string, given: ModbusRegister, size: number): Register['writeCode'] {
   const ofRegisters = size === 1 ? ([6, 16] as const) : ([16] as const);
   const codes = given.coil === undefined ? ofRegisters : ([5, 15] as const);
@@ -118,6 +120,7 @@ function toWriteCode(option: string, given: ModbusRegister, size: number): Regis
   throw optionError(option, `give ${codes.join(' or ')}`, code);
 }
 
+/** Returns the fields that a row of this kind may have, besides its address. */
 function fieldsOf(area: ModbusArea, { bit, type }: ModbusRegister): readonly string[] {
   if (area === 'coil') return ['write', 'function'];
   if (area === 'discrete') return [];
@@ -149,7 +152,7 @@ export function registersToBlocks(registers: readonly Register[], blockMax = cou
   return blocks;
 }
 
-/** Bisects a block that a unit has refused. Returns `undefined` if all its properties use the same registers. */
+/** Bisects a block that a device has refused. Returns `undefined` if all its properties use the same registers. */
 export function splitBlock({ registers }: RegisterBlock): readonly RegisterBlock[] | undefined {
   const ranges = [...new Set(registers.map(rangeOf))];
   if (ranges.length < 2) return undefined;

@@ -60,7 +60,7 @@ export function readValue(register: Register, data: Uint8Array, first: number): 
   const isMarked = register.notAvailable.includes(type === 'float32' ? Math.fround(raw) : exact);
   if (isMarked || !Number.isFinite(raw)) return null;
   if (scale === 1 && offset === 0) return typeof exact === 'bigint' && !Number.isSafeInteger(raw) ? String(exact) : raw;
-  // Without rounding, 2301 * 0.1 is 230.10000000000002.
+  // Round to 14 significant digits. Otherwise 2301 * 0.1 would be 230.10000000000002.
   const digits = 13 - Math.floor(Math.log10(Math.max(Math.abs(raw * scale), Math.abs(offset))));
   return Number((raw * scale + offset).toFixed(Math.max(0, Math.min(100, digits))));
 }
@@ -71,10 +71,12 @@ export function valueToRequest(register: Register, value: unknown): Uint8Array |
   const head = [writeCode, address >> 8, address & 0xff];
   if (area === 'coil') {
     if (typeof value !== 'boolean') return `${name} must be true or false`;
+    // Code 5 writes one coil as 0xff00 or 0. Code 15 has a count, a byte count and the bits.
     return Uint8Array.of(...head, ...(writeCode === 5 ? [value ? 0xff : 0, 0] : [0, 1, 1, Number(value)]));
   }
   const bytes = valueToBytes(register, value);
   if (typeof bytes === 'string') return bytes;
+  // Code 6 writes one register. Code 16 has a register count and a byte count before the data.
   return Uint8Array.of(...head, ...(writeCode === 6 ? [] : [0, count, 2 * count]), ...reorder(bytes, order));
 }
 
@@ -98,6 +100,7 @@ function readText(bytes: Buffer): string {
   return bytesToText(end < 0 ? bytes : bytes.subarray(0, end)).trimEnd();
 }
 
+/** Encodes a number big-endian. Returns `undefined` if it does not fit into the type. */
 function numberToBytes(exact: number | bigint, type: ModbusType): Buffer | undefined {
   const raw = Number(exact);
   const size = 2 * wordCounts[type];

@@ -53,13 +53,17 @@ export class BrokerClient implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
   readonly user: undefined = undefined;
+  /** A device's commands go to the client of its latest message, without a subscription by the device. */
   readonly takesOver = true;
+  /** The client stands for unrelated devices, so it cannot log in as one of them. */
   readonly isPooled = true;
+  /** The broker also delivers topics that belong to no device, which are not errors. */
   readonly hasOtherTopics = true;
   readonly devicesMax: number = Infinity;
   readonly #context: ComponentContext;
   readonly #connection: Connection;
   readonly #options: BrokerClientOptions;
+  /** The MQTT connection. Its `machine` is the protocol state machine, whose output is written on `flush`. */
   readonly #client: ClientConnection<WaitingCommand>;
   readonly #unsent = new Map<TransportMessage, WaitingCommand>();
   readonly #unconfirmed = new Set<WaitingCommand>();
@@ -71,8 +75,8 @@ export class BrokerClient implements DeviceClient {
   #handlers: DeviceClientHandlers | undefined;
   #retainedReader: RetainedReader | undefined;
   /**
-   * The number of retained messages received with QoS 1. At `brokerQueueMin` the broker may have dropped some, so a
-   * `RetainedReader` starts.
+   * The number of retained messages received with QoS 1. When it reaches `brokerQueueMin`, the broker's queue may have
+   * overflowed, so a `RetainedReader` fetches all retained messages again on a second connection.
    */
   #retainedQueued = 0;
   #isEnded = false;
@@ -152,6 +156,7 @@ export class BrokerClient implements DeviceClient {
   }
 
   #onSubscribed(codes: readonly number[]): void {
+    // MQTT reason codes from 0x80 on are failures.
     const refused = this.#options.filters.filter((_, index) => (codes[index] ?? 0x80) >= 0x80);
     const why = `the broker refuses the subscription to ${refused.join(', ')}`;
     if (refused.length === this.#options.filters.length) return this.#end('not-authorized', why);
@@ -160,6 +165,7 @@ export class BrokerClient implements DeviceClient {
     this.#publishOnline();
   }
 
+  /** Returns the Sparkplug message that announces this host as online or offline, if the protocol has one. */
   #findState(isOnline: boolean): WillFields | undefined {
     const { hostState } = this.#options;
     return (
@@ -228,6 +234,7 @@ export class BrokerClient implements DeviceClient {
     else void outcome.then((later) => this.#finish(entry, later)).then(() => this.#scheduleFlush());
   }
 
+  /** Marks a message as handled, and acknowledges all handled messages at the head of `#handling`. */
   #finish(entry: { readonly arrival: Arrival; isDone: boolean }, outcome: MessageOutcome): void {
     if (outcome === 'retry' && entry.arrival.qos > 0) {
       return this.#end('overloaded', 'a message was not accepted, so the broker must send it again');
@@ -249,6 +256,7 @@ export class BrokerClient implements DeviceClient {
     });
   }
 
+  /** Passes backlogged messages to the gateway, sends unsent commands, and pauses or resumes reading. */
   #flush(): void {
     const { clock, settings, counters } = this.#context;
     while (this.#handling.length < handlingMax) {
@@ -279,6 +287,7 @@ export class BrokerClient implements DeviceClient {
     this.#client.end();
     this.#retainedReader?.stop();
     counters.clients = 0;
+    // Only QoS 0 messages count as dropped. The others are unacknowledged, so the broker can resend them.
     this.#context.reportDrop(this.remote, why, this.#backlog.splice(0).filter(({ qos }) => qos === 0).length);
     this.#handlers?.onClosed(end);
     for (const message of this.#unsent.keys()) this.withdraw(message);

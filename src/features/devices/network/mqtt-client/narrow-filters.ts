@@ -12,8 +12,8 @@ import { filtersOverlap, findTopicError } from '../../../../io/mqtt/machine/topi
 export class NarrowFilters {
   readonly #topics = new Set<string>();
   /**
-   * How many known topics each filter matches. The initial filters find state topics, which share no level with
-   * discovery topics but are shorter.
+   * How many known topics each filter matches. The initial filters match all topics of up to four levels. They find the
+   * state topics of devices, which share no level with the discovery topics, and so would never be derived from them.
    */
   readonly #counts = new Map(['+', '+/+', '+/+/+', '+/+/+/+'].map((filter) => [filter, 0]));
   /** A live iterator over `#counts`, so it also yields filters that are added later. */
@@ -24,7 +24,9 @@ export class NarrowFilters {
     return this.#topics.size;
   }
 
-  /** Records a topic. Returns false if it is already known. */
+  /**
+   * Records a topic. Returns false if it is already known. A topic beyond the limits is not stored, but counts as new.
+   */
   add(topic: string): boolean {
     if (this.#topics.has(topic)) return false;
     const isUsable = topic.length <= topicCharactersMax && findTopicError(topic) === undefined;

@@ -36,9 +36,11 @@ export class RetainedReader {
   readonly #filters: readonly string[];
   #client: ClientConnection<never> | undefined;
   #cancelTimer: CancelTimer | undefined;
+  /** Records the topics received so far, and derives narrower filters from them. */
   readonly #narrow = new NarrowFilters();
   /** The periods of `quietMs` that have elapsed, except those that ended while the owner was busy. */
   #waits = 0;
+  /** True once the reader has moved on from the initial filters to narrow ones. */
   #isNarrowing = false;
   /** A retained message has arrived in the current period of `quietMs`. */
   #hasUpdates = false;
@@ -62,6 +64,7 @@ export class RetainedReader {
       clock,
       connection,
       {
+        // A different client id, so that the broker does not disconnect the main connection.
         login: { ...login, clientId: `${login.clientId}r`, cleanStart: true, will: undefined, properties: {} },
         answerMs: settings.connectTimeoutMs,
         inFlightMax: 1,
@@ -124,6 +127,7 @@ export class RetainedReader {
     } else if (!this.#isNarrowing || !this.#subscribeNext()) this.#awaitQuiet();
   }
 
+  /** Subscribes to the next narrow filter, limited to the configured ones. Returns false if none is left. */
   #subscribeNext(): boolean {
     for (let filter = this.#narrow.next(); filter !== undefined; filter = this.#narrow.next()) {
       const parts = limitFilter(filter, this.#filters);

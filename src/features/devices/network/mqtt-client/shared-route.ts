@@ -21,8 +21,11 @@ export interface SharedRouteOptions {
 /**
  * Lets several nodes read an external MQTT broker through one shared subscription (`share`). The broker delivers each
  * message to an arbitrary node, so a device would move between nodes with every message, and its replies would miss
- * their commands. The returned handlers therefore wrap those of the gateway. They decode a message just to find its
- * device, and forward it over the bus to the one node that a by-key group assigns to that device, or to its parent.
+ * their commands.
+ *
+ * The returned handlers therefore wrap those of the gateway. They decode a message just to find its device, and forward
+ * it over the bus to a consumer group of all these nodes. The group delivers all messages with the same key to the same
+ * node. The key is the device's name, or that of its parent (`via`).
  */
 export function createSharedRoute(
   { bus, protocol, share }: SharedRouteOptions,
@@ -62,6 +65,7 @@ export function createSharedRoute(
   return {
     ...gateway,
     onMessage: (message) => {
+      // `isPreview` tells the protocol that the message will be decoded again. A request names its device in `needs`.
       const item = [protocol.decode({ ...message, isPreview: true }, client)]
         .flat()
         .map((one) => ('needs' in one ? one.needs : one))
@@ -77,6 +81,7 @@ export function createSharedRoute(
   };
 }
 
+/** Fails the bus delivery, so that the forwarding node does not acknowledge the message to the broker. */
 function checkOutcome(outcome: MessageOutcome): void {
   if (outcome === 'retry') throw new ClusterError('unavailable', 'the gateway did not accept the message of a device');
 }

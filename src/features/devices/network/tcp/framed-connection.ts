@@ -25,6 +25,7 @@ export function frameConnection(
 ): FrameClient {
   const { remote } = connection;
   const framer = new Framer(framing, context.settings.messageBytesMax);
+  // Set once the client has closed or the stream is malformed. Further bytes are then ignored.
   let isOver = false;
   const client = new FrameClient(context, {
     remote,

@@ -39,6 +39,7 @@ export class AnnouncedDevice {
    * as a suffix: the sensor, or else the one whose platform sorts later.
    */
   nameOf({ entity, platform, part, kind }: Binding): string {
+    // An empty entity stands for the whole device. `part` is an attribute of the entity, such as `brightness`.
     if (entity === '') return part ?? '';
     const others = kind === 'event' ? [] : [...(this.#platforms.get(entity)?.keys() ?? [])];
     const name = others.some((other) => rankOf(other) < rankOf(platform)) ? `${entity}_${platform}` : entity;
@@ -67,6 +68,7 @@ export class AnnouncedDevice {
     let isDenied = false;
     for (const topics of this.#topics.values()) {
       const states = topics.map(find);
+      // `needsOne` is Home Assistant's `availability_mode: any`.
       if (topics[0]?.needsOne === true ? states.includes(true) : states.every((state) => state ?? isLive)) return true;
       isDenied ||= states.includes(false);
     }
@@ -88,6 +90,7 @@ function keyOf({ platform, entity }: Binding): string {
   return `${platform} ${entity}`;
 }
 
+/** A sort key by which sensors come after all other platforms. */
 function rankOf(platform: string): string {
   return `${Number(platform.endsWith('sensor'))}${platform}`;
 }

@@ -44,6 +44,7 @@ export interface Discovery {
  * `config`.
  */
 export function readDiscovery(levels: readonly string[], given: Config): Discovery {
+  // The topic is `{platform}/{node id}/{object id}`, or `{platform}/{object id}`.
   const [platform = '', owner = '', object = owner] = levels;
   const config = expand(given);
   const device = [expand(config['device'])['identifiers']].flat().map(toText).find(isName) ?? owner;
@@ -65,6 +66,7 @@ export function readDiscovery(levels: readonly string[], given: Config): Discove
   return { device, bindings, faults: errors };
 }
 
+/** The keys of a whole device's message that its components inherit. */
 const sharedKeys = /^(?:~|(?:state|command)_topic|availability(?:_topic|_template|_mode)?|payload_(?:not_)?available)$/;
 
 /** The abbreviations that occur in the keys of discovery messages. */
@@ -121,6 +123,7 @@ function readEntity(
   const bindings: Binding[] = [];
   const platform = toText(config['platform']).slice(0, 64);
   const add = (given: unknown, use: Pick<Binding, 'kind' | 'convert'> & Partial<Binding>): void => {
+    // A leading or trailing `~` stands for the base topic.
     const topic = toText(given).replace(/^~|~$/, () => toText(config['~']));
     if (/^[^+#\0]{1,256}$/.test(topic)) bindings.push({ ...owner, platform, part: undefined, topic, ...use });
     else values.errors.push('a topic has 1 to 256 characters and no wildcards');
@@ -135,6 +138,7 @@ function readEntity(
       add(config['state_topic'], { kind: 'property', part, convert: values.reader(part) });
     }
   }
+  // Availability is given either by `availability_topic` or as a list, so convert the former to a list entry.
   const single = { ...config, topic: config['availability_topic'], value_template: config['availability_template'] };
   const needsOne = config['availability_mode'] === 'any';
   for (const entry of [single, ...[config['availability']].flat().slice(0, 8).map(expand)]) {
@@ -146,6 +150,7 @@ function readEntity(
 
 const lightParts = ['brightness', 'color_temperature', 'red', 'green', 'blue', 'effect'];
 
+/** Derives from a configuration key, such as `brightness_state_topic`, what its topic is used for. */
 function findUse(
   key: string,
   config: Config,

@@ -39,6 +39,7 @@ export class EntityValues {
 
   /** Returns the decoder for the state of the entity, or for a part such as `brightness`. */
   reader(part: string | undefined): ValueTemplate {
+    // A device trigger announces a `payload`, and reacts only to messages that equal it.
     const { payload: trigger } = this.#config;
     const template = this.#decodingTemplate(this.#templateKeys(part));
     const states = this.#statesOf(part);
@@ -67,6 +68,7 @@ export class EntityValues {
     };
   }
 
+  /** Returns the decoder for `json_attributes_topic`. It gives an object, or `undefined` for any other result. */
   attributes(): ValueTemplate {
     const template = this.#decodingTemplate(['json_attributes_template']);
     return (input) => {
@@ -131,12 +133,14 @@ export class EntityValues {
     return this.#config[`payload_${word}`] ?? standard;
   }
 
+  /** The configuration keys that may hold the decoding template, in order of precedence. */
   #templateKeys(part: string | undefined): readonly string[] {
     if (part === undefined) return ['state_value_template', 'state_template', 'value_template'];
     const own = ['value', 'state', 'status'].map((word) => `${part}_${word}_template`).concat(`${part}_template`);
     return this.#platform === 'climate' || this.#platform === 'water_heater' ? [...own, 'value_template'] : own;
   }
 
+  /** Maps the on and off payloads to booleans. Returns `undefined` if the value is not an on/off state. */
   #statesOf(part: string | undefined): ReadonlyMap<string, boolean> | undefined {
     const config = this.#config;
     if (part !== undefined || !switches.has(this.#platform)) return undefined;
@@ -166,6 +170,7 @@ export class EntityValues {
       if ((isComputed && text === 'None') || (isMeasured && /^(?:nan|none)$/i.test(text))) return null;
       const number = findNumber(text);
       if (number === undefined) return findJson(text) ?? text;
+      // A number cannot hold this many digits exactly.
       if (/^-?\d{16,}$/.test(text)) return text;
       return isMeasured || (!isVersion && String(number) === text.replace(/\.0+$/, '')) ? number : text;
     };
@@ -199,9 +204,13 @@ export class EntityValues {
   }
 }
 
+/** Platforms whose main state is on or off. */
 const switches: ReadonlySet<string> = new Set(['binary_sensor', 'switch', 'light', 'fan', 'siren', 'humidifier']);
+/** Platforms whose commands are words, such as `open`, each with a `payload_…` key. */
 const wordPlatforms: ReadonlySet<string> = new Set(['cover', 'valve', 'lock', 'alarm_control_panel', 'vacuum']);
+/** Platforms that have only one action, with its name. */
 const singleActions: Readonly<Record<string, string>> = { button: 'press', update: 'install', scene: 'on' };
+/** The actions that `true` and `false` stand for, where they are not `on` and `off`. */
 const booleanWords: Readonly<Record<string, readonly [string, string]>> = {
   lock: ['lock', 'unlock'],
   cover: ['open', 'close'],

@@ -65,6 +65,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   readonly #payloads = new LastPayloads();
   /** Clients that have subscribed to the status topic, and announce themselves when they receive `online` on it. */
   readonly #awaitingStatus = new WeakSet<DeviceClient>();
+  /** The filters with which retained discovery messages are requested from the broker. */
   readonly #announcements: RetainedWish;
   /** Clients that have announced something, or for which the retained announcements were requested. */
   readonly #introduced = new WeakSet<DeviceClient>();
@@ -88,6 +89,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     this.#announcements = { topics: filters.map((filter) => ({ filter, match: () => true })) };
   }
 
+  /** Lists each announced topic with the device that it belongs to, or `*` if several devices use it. */
   readonly listAnnounced = (): readonly TopicOwner[] =>
     (this.#owners ??= Array.from(this.#byTopic, ([topic, bindings]) => {
       const ids = new Set(Array.from(bindings, ({ device }) => device));
@@ -100,7 +102,8 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     const subtopic = topic.startsWith(this.#prefix) ? topic.slice(this.#prefix.length) : '';
     if (/^(?:[^/]{1,128}\/){2,3}config$/.test(subtopic)) return this.#announce(subtopic, message, client);
     const bindings = this.#byTopic.get(topic);
-    // A retained message can be older than the last live one.
+    // Ignore a retained message if a live one has arrived on the topic, because the retained one can be older. Only
+    // live payloads have `arrivedMs`.
     if (isRetained && this.#payloads.find(client, topic)?.arrivedMs !== undefined) return bindings ? [] : unknownTopic;
     const last = this.#cachePayload(
       message,
@@ -112,6 +115,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     if (!this.#introduced.has(client)) client.replayRetained?.(this.#announcements);
     this.#introduced.add(client);
     if (!this.#awaitingStatus.delete(client)) return unknownTopic;
+    // Send Home Assistant's birth message, which makes the client announce its entities again.
     return { kind: 'send', message: { topic: this.#statusTopic, payload: textToBytes('online'), qos: 0, headers: {} } };
   }
 
@@ -119,7 +123,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     return undefined;
   }
 
-  /** A device may subscribe before it announces its topics. */
+  /** Grants every filter, because a device may subscribe to its command topics before it announces them. */
   grantsFilter(filter: string, client: DeviceClient): boolean {
     if (filter === this.#statusTopic) this.#awaitingStatus.add(client);
     return true;
@@ -193,6 +197,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     this.#owners = undefined;
     this.#remove(subtopic);
     if (next === undefined) {
+      // The device goes offline when its last entity is removed.
       const isLast = before !== undefined && !this.#devices.has(before.device);
       return isLast ? { kind: 'offline', device: toRef(before.device) } : [];
     }
@@ -207,6 +212,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   #add(subtopic: string, discovery: Announced): string | undefined {
     const { bindings, device: id } = discovery;
     const device = this.#devices.get(id) ?? new AnnouncedDevice();
+    // 500 bytes is the estimated overhead of the entry and of each binding.
     const bytes = discovery.text.length + 500 * (bindings.length + 1);
     if (this.#bytes + bytes > announcedBytesMax) return 'the discovery messages take more than 64 MiB; remove old ones';
     if (device.bindings.size + bindings.length > bindingsMax) return `${id} announces more than ${bindingsMax} topics`;
@@ -234,8 +240,8 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   }
 
   /**
-   * Decodes the cached states that arrived before their announcement. A recent one counts as a live update only for a
-   * new entity. Events are never replayed.
+   * Decodes the cached states that arrived before their announcement. A state counts as a live update only if it is
+   * younger than `recentMs` and the entity is new, and otherwise as a retained one. Events are never replayed.
    */
   #catchUp({ device: id, bindings }: Discovery, client: DeviceClient, isNew: boolean): readonly DecodedItem[] {
     const device = this.#devices.get(id);

@@ -51,6 +51,7 @@ export class LastPayloads {
   }
 }
 
+/** Estimates the memory of an entry, including about 150 bytes of overhead. */
 function sizeOf(key: string, payload: LastPayload | undefined): number {
   return payload === undefined ? 0 : 150 + key.length + payload.text.length;
 }

@@ -58,7 +58,10 @@ export class StateReading {
     }
   }
 
-  /** Clears the value that another entity has left under this entity's name. */
+  /**
+   * Clears the value under both names that an entity can have, with and without its platform as a suffix. It is needed
+   * when a second entity with the same object id is announced, which can rename the first one.
+   */
   clear(binding: Binding): void {
     const name = this.#devices.get(binding.device)?.nameOf(binding);
     const { entity, part } = binding;
@@ -71,7 +74,8 @@ export class StateReading {
     const items: DecodedItem[] = [];
     for (const [id, { values, events, faults, connection }] of this.#updates) {
       const device = { product, id };
-      // All retained items use the same source, so that a later result replaces an earlier one.
+      // `retainedAs` normally names the source topic. All items use the same value, so that a later result replaces an
+      // earlier one.
       const origin: DeviceOrigin = this.#isLive ? { device } : { device, retainedAs: product };
       for (const [event, data] of events) items.push({ kind: 'event', ...origin, event, data });
       if (values.size > 0) items.push({ kind: 'report', ...origin, properties: Object.fromEntries(values) });

@@ -59,8 +59,9 @@ function compile(text: string): ValueTemplate {
     const output: unknown[] = [];
     try {
       body(run, output);
-      // A message without the fields that the template reads is meant for other entities. An incomplete string would
-      // overwrite a good value.
+      // A missing value in the output means that the message lacks a field that the template reads, so it is meant for
+      // other entities. Return nothing then, because an incomplete string would overwrite a good value. Values omitted
+      // by an `if` without `else` (`omittedCount`) do not count.
       const isIncomplete = output.filter((item) => item === undefined).length > run.omittedCount;
       return json !== undefined && isIncomplete ? undefined : toResult(run, output);
     } catch (error) {

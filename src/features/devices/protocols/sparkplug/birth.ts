@@ -61,7 +61,8 @@ export class Birth {
   /**
    * Converts metrics to reports: one, plus another for each historical or repeated value. `sentAt` is the time for
    * metrics without their own, and `isBirth` means that they come from the birth message itself. `unknown` counts the
-   * metrics that the birth did not declare and that cannot be decoded without it.
+   * metrics that the birth did not declare and that cannot be decoded without it. `bdSeq`, the session number of the
+   * edge node, is not reported.
    */
   read(
     metrics: readonly WireMessage[],
@@ -88,12 +89,17 @@ export class Birth {
       ...origin,
       ...(time > 0 && { timeMs: time }),
       properties: Object.fromEntries(values),
+      // A template is a metric with members. It is incomplete in a data message, and also when a member has a bad
+      // quality, so the report must then be merged into the latest values.
       ...(hasTemplate && (!isBirth || quality.size > 0) && { partial: true }),
       ...(quality.size > 0 && { quality: Object.fromEntries(quality) }),
     });
     return { reports: groups.map(toReport), unknown };
   }
 
+  /**
+   * Finds a metric by name or alias. An undeclared one is still usable if it has both a name and a type (0 is none).
+   */
   #identify(metric: WireMessage): KnownMetric | undefined {
     const name = findMetricName(metric);
     if (name === undefined) return this.#byAlias.get(metric.integer(metricFields.alias));
@@ -114,6 +120,10 @@ interface Group {
   hasTemplate: boolean;
 }
 
+/**
+ * Returns the report that a metric joins. A new one begins when a name repeats, when live and historical values
+ * alternate, or when the time of historical values changes.
+ */
 function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: WireInteger): Group {
   const time = Number(metric.integer(metricFields.timestamp) ?? sentAt);
   const isStored = metric.integer(metricFields.isHistorical) === 1;

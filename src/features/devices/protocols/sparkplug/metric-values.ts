@@ -153,6 +153,7 @@ function checkCompound(metric: WireMessage, depth: number): void {
   }
 }
 
+/** Reads whichever scalar field is set, or returns `null`. `first` is the number of the first scalar field. */
 function readScalar(message: WireMessage, first: number, type: number): unknown {
   const integer = message.integer(first + offsets.int) ?? message.integer(first + offsets.long);
   if (integer !== undefined) return toInteger(integer, type);
@@ -169,6 +170,7 @@ function bitsOf(type: number): number {
   return type >= 1 && type <= 8 ? 8 << ((type - 1) % 4) : 64;
 }
 
+/** Truncates an integer to the width and signedness of its type. */
 function wrap(raw: bigint, type: number): bigint {
   return type <= 4 ? BigInt.asIntN(bitsOf(type), raw) : BigInt.asUintN(bitsOf(type), raw);
 }
@@ -200,6 +202,10 @@ function readLittleEndian(bytes: Uint8Array): bigint {
   return bytes.reduceRight((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
 }
 
+/**
+ * Decodes a packed array. Strings are NUL-terminated, booleans are bits after a 4-byte count, and numbers are
+ * little-endian.
+ */
 function readArray(bytes: Uint8Array, type: number): readonly unknown[] {
   if (type === dataTypes.string) return bytesToText(bytes).split('\0').slice(0, -1);
   if (type === dataTypes.boolean) {

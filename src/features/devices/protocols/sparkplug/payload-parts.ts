@@ -32,6 +32,7 @@ export function runSteps(steps: Steps<Decoded>, sender: DeviceRef): Decoded {
 
 /** Parses a payload, and decompresses it if necessary. `payload` needs to be valid only during the first step. */
 export function* openPayload(payload: Uint8Array): Steps<WireMessage> {
+  // Each metric takes at least one byte, so a shorter payload is decoded in one step and needs no copy.
   const mayHaveParts = payload.length > partMetricsMax;
   const message = new WireMessage(mayHaveParts ? new Uint8Array(payload) : payload);
   if (message.size > partBytesMax) yield [];

@@ -26,6 +26,7 @@ export class WireMessage {
     while (this.#offset < end) {
       const key = this.#readNumber();
       if (this.#fields.push(key, this.#offset) > 2 * fieldsMax) throw tooManyError();
+      // The low three bits of a key are the wire type. Skip the value, which is decoded only on demand.
       if ((key & 7) === wireTypes.integer) this.#readNumber();
       else this.#offset = this.#readEnd(key & 7);
     }
@@ -132,6 +133,7 @@ export function tooManyError(): ClusterError {
 
 /** Maximum number of fields in a message, and of items in an array. */
 export const fieldsMax = 50_000;
+/** The sizes of the fixed-length wire types: double and float. */
 const fixedLengths: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
 
 /** Creates the error for a malformed payload. */

@@ -37,6 +37,7 @@ interface Edges {
 
 /** State of one edge node. */
 interface Edge {
+  /** All edge nodes of the same connection, which share one memory budget. */
   readonly all: Edges;
   /** Current births of the edge node and of its devices, by device id. */
   readonly births: Map<string, Birth>;
@@ -67,6 +68,7 @@ export class SparkplugProtocol implements DeviceProtocol {
     ]),
     ...['spBv1.0/#', 'STATE/+'].map((topic) => ({ topic, device: '*' })),
   ];
+  /** Births are kept in the memory of one node, so the messages cannot be divided among several. */
   readonly needsAllMessages = true;
   readonly hostState: HostState | undefined;
   readonly #clock: { wallMs(): number };
@@ -78,6 +80,7 @@ export class SparkplugProtocol implements DeviceProtocol {
   }
 
   decode({ topic, payload, isRetained }: TransportMessage, client: DeviceClient): Decoded {
+    // Ignore the commands and state messages of host applications, including the echo of our own.
     if (/^spBv1\.0\/(?:STATE|[^/]+\/[ND]CMD)\//.test(topic)) return [];
     const parsedTopic = findParsedTopic(topic);
     if (parsedTopic === undefined) return unknownTopic;
@@ -121,6 +124,7 @@ export class SparkplugProtocol implements DeviceProtocol {
     return this.#command(device, metrics.flat());
   }
 
+  /** Decodes one message. As a generator, it lets the node do other work between the parts of a large payload. */
   *#read(client: DeviceClient, parsedTopic: ParsedTopic, payload: Uint8Array): Steps<Decoded> {
     const { type, origin } = parsedTopic;
     const node = origin.via ?? origin.device;
@@ -156,6 +160,7 @@ export class SparkplugProtocol implements DeviceProtocol {
             isKnown = unknown === 0;
             return [...(isKnown ? [] : requestRebirth()), ...leadingItems.splice(0), ...reports];
           });
+    // Report an error only if nothing else came of the message, as when the rebirth request was rate-limited.
     return isKnown || last.length > 0
       ? last
       : payloadError('its birth is not known; the edge node was asked for a rebirth');
@@ -210,6 +215,7 @@ interface ParsedTopic {
 function findParsedTopic(topic: string): ParsedTopic | undefined {
   const [, product, type = '', id, node = ''] =
     /^spBv1\.0\/([^/]+)\/([ND](?:BIRTH|DATA|DEATH))\/(([^/]+)(?:\/[^/]+)?)$/.exec(topic) ?? [];
+  // An N type must have no device level in its topic, and a D type must have one.
   if (!isName(product) || !isName(id) || type.startsWith('N') !== (id === node)) return undefined;
   return { type, origin: { device: { product, id }, ...(id !== node && { via: { product, id: node } }) } };
 }
@@ -218,6 +224,9 @@ function isGap(last: WireInteger | undefined, next: WireInteger | undefined): bo
   return last !== undefined && next !== undefined && Number(next) % 256 !== (Number(last) + 1) % 256;
 }
 
+/**
+ * Applies a birth or a device's death, and returns the change of online state. An NBIRTH discards all earlier births.
+ */
 function changeBirths(edge: Edge, { type, origin }: ParsedTopic, birth: Birth | undefined): readonly DecodedItem[] {
   if (type.endsWith('DATA')) return [];
   const { id } = origin.device;

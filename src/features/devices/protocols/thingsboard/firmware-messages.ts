@@ -50,6 +50,7 @@ export class FirmwareMessages {
     this.#sizes.set(client, { id, size });
     // A clamped offset is past the end of any file.
     const offset = Math.min(size * Number(chunk), Number.MAX_SAFE_INTEGER);
+    // `firmware-part` is the service request for a range of the file. Without a length, it reads to the end.
     const request = { kind: 'firmware-part', offset, length: size || undefined } as const;
     const responseTopic = `v2/fw/response/${id}/chunk/${Number(chunk)}`;
     return { kind: 'more', needs: { device, asks: request }, read: (result) => toResponse(responseTopic, result) };

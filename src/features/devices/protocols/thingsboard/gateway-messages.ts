@@ -107,6 +107,7 @@ function readRequest(origin: DeviceOrigin, { id, key, keys, client, shared }: Bo
           ...pickKeys(toSharedAttributes(result), sharedKeys),
         };
         const [value] = Object.values(values);
+        // ThingsBoard responds with `value` for a single key or an empty result, and otherwise with `values`.
         const found = isSingle || value === undefined ? { value } : { values };
         return respondWith(`${gatewayBase}attributes/response`, { id, device: device.id, ...found });
       },

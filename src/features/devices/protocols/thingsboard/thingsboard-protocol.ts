@@ -57,12 +57,14 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     this.#gateways = new GatewayMessages(clock);
   }
 
+  /** The protocols that the clients of tenants may use. */
   get forTenants(): readonly DeviceProtocol[] {
     return [this];
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const { topic, payload, response } = message;
+    // An external broker (`hasOtherTopics`) hides the sender of a message, and only the sender identifies the device.
     if (!isThingsBoardTopic(topic) || client.hasOtherTopics === true) return unknownTopic;
     // Tenants cannot provision here, because the key identifies a product of the operator.
     if (topic === provisionTopic) return client.tenant === undefined ? decodeProvision(payload) : unknownTopic;
@@ -77,6 +79,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
       ? this.#gateways.decode(client, device, topic.slice(gatewayBase.length), body)
       : this.#decodeDeviceMessage(client, device, topic, body ?? bytesToText(payload));
     if ('fault' in decoded) return { ...decoded, sender: device };
+    // Only HTTP and CoAP requests have a `response`.
     return response === undefined ? decoded : [decoded, accepted].flat();
   }
 
@@ -95,6 +98,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     return isThingsBoardTopic(filter);
   }
 
+  /** All devices share the same topics, so a broker must not deliver one device's messages to another. */
   isPrivateTopic(topic: string): boolean {
     return isThingsBoardTopic(topic);
   }
@@ -123,6 +127,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     const request = { method: name, params: input ?? {} };
     if (via !== undefined) return toCommand(`${gatewayBase}rpc`, { device: device.id, data: { id, ...request } }, id);
     const topic = this.#topicOf(client, 'rpcRequest') + String(id);
+    // A pooled client is HTTP or CoAP, where the device sees no topic and needs the id in the body.
     return toCommand(topic, client?.isPooled === true ? { id, ...request } : request, id);
   }
 
@@ -160,6 +165,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
    */
   #onAttributesRequest(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, body: Body): Decoded {
     const [clientKeys, sharedKeys] = [findKeys(body['clientKeys']), findKeys(body['sharedKeys'])];
+    // Without any list, all attributes are returned. With only one list, none of the other kind is.
     const unnamed = (clientKeys ?? sharedKeys) === undefined ? undefined : [];
     return {
       kind: 'more',
@@ -187,6 +193,7 @@ const unknownTopic: DeviceFault = {
 /** Empty response to an HTTP or CoAP request. Device firmware expects the status 200, not 204. */
 const accepted: DecodedItem = { kind: 'send', message: { topic: '', payload: emptyBytes, qos: 0, headers: {} } };
 
+/** The user name is `product/id`, or else an access token, which serves as the id under the default product. */
 function findDevice({ user = '' }: DeviceClient): DeviceRef | undefined {
   const name = findName(user.includes('/') ? user : { product: defaultProduct, id: user });
   return name === undefined ? undefined : nameToRef(name);

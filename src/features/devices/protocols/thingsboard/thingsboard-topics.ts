@@ -75,15 +75,18 @@ export function findDeviceTopic(topic: string): DeviceTopic | undefined {
 /** Maps a request of the HTTP and CoAP API to the equivalent MQTT topic. The access token is part of the path. */
 export function findThingsBoardRoute(request: DeviceRequest): RequestRoute | undefined {
   const { path, method } = request;
+  // `isEnrolling` admits the request without a login, because its proof is in the body.
   if (path === 'api/v1/provision' && method === 'send') return { topic: provisionTopic, isEnrolling: true };
   const [, token, what = ''] = /^api\/v1\/([^/]+)\/(.+)$/.exec(path) ?? [];
   return token === undefined ? undefined : toRoute(token, what, request);
 }
 
 function toRoute(token: string, what: string, { method, findQuery }: DeviceRequest): RequestRoute {
+  // With `isOwnForm`, a command is sent as its plain payload, without its topic.
   const route = { token, isOwnForm: true };
   if (method === 'send') {
     const [, reply] = /^rpc\/(.+)$/.exec(what) ?? [];
+    // An HTTP request has no request id of its own, so it gets 0.
     const topic = what === 'rpc' ? `${longForm.rpcRequest}0` : `${me}/${what}`;
     return { ...route, topic: reply === undefined ? topic : longForm.rpcResponse + reply };
   }
@@ -92,6 +95,7 @@ function toRoute(token: string, what: string, { method, findQuery }: DeviceReque
     return { ...route, topic: `${longForm.attributesRequest}0`, payload: textToBytes(JSON.stringify(keys)) };
   }
   if (what === 'firmware' && method === 'fetch') return { ...route, ...toDownload(findQuery) };
+  // Any other GET is a long poll for commands. Without a timeout, it waits as long as the listener allows.
   const topic = what === 'rpc' ? `${me}/rpc/request` : `${me}/${what.replace(/\/updates$/, '')}`;
   return { ...route, topic, waitMs: Number(findQuery('timeout') ?? 0) || Infinity };
 }
@@ -103,5 +107,6 @@ function toDownload(findQuery: DeviceRequest['findQuery']): RequestRoute {
     textToBytes(JSON.stringify({ title, version, offset, length }));
   const size = Number(findQuery('size') ?? 0);
   const payload = payloadAt(size * Number(findQuery('chunk') ?? 0), size);
+  // With `payloadAt`, the HTTP server streams the file, and builds one request for each chunk.
   return { topic: downloadTopic, payload, ...(size === 0 && { payloadAt }) };
 }

@@ -75,6 +75,7 @@ export class DeviceMachine {
   #usesSecret: boolean;
   /** Number of consecutive connection failures, which determines the backoff. */
   #failures = 0;
+  /** When the device came online. `Infinity` while it is not online. */
   #onlineSinceMs = Infinity;
   /** Next deadline of the current state: the end of the backoff, the provisioning timeout, or the next report. */
   #dueMs: number;
@@ -246,6 +247,10 @@ export class DeviceMachine {
     return this.values.run(name, input, wallMs);
   }
 
+  /**
+   * Handles an update order. A repeated one only refreshes the running update or resends its failure. A new one
+   * replaces the running update, and starts nothing if the device already has that version.
+   */
   #handleOrder(at: Moment, order: FirmwareOrder): void {
     const [effects, known] = [this.#effects, this.#update];
     const isRepeated = known?.order.id === order.id;
@@ -311,7 +316,7 @@ export class DeviceMachine {
     this.#effects.emit({ kind: 'event' });
   }
 
-  /** Sends a report. A full report uses QoS 1, because the cluster waits for it. */
+  /** Sends a report. A full report includes the firmware version, and uses QoS 1 because the cluster waits for it. */
   #report(at: Moment, isFull: boolean): void {
     const json = JSON.stringify(this.values.measure(at, isFull));
     this.#effects.publish(`${this.name}/report`, json, isFull ? 1 : this.#plan.qos);

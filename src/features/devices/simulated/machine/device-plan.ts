@@ -35,13 +35,18 @@ export interface RunningHash {
 /** Settings that all devices of a simulation share. */
 export interface DevicePlan {
   readonly product: ProductModel;
+  /** The provisioning secret, with which a device without a password obtains one. */
   readonly productSecret?: string | undefined;
+  /** The interval between reports. */
   readonly everyMs: number;
   readonly eventEveryMs: number;
   readonly qos: 0 | 1;
+  /** The initial firmware version, which is reported in the property `firmwareProperty`. */
   readonly firmware: string;
   readonly firmwareProperty: string;
+  /** `auto` downloads by HTTP if the update command has a URL, and otherwise over MQTT. `skip` downloads nothing. */
   readonly download: 'auto' | 'mqtt' | 'skip';
+  /** The chunk size for downloads over MQTT. */
   readonly partBytes: number;
   readonly installMs: number;
   readonly createHash: () => RunningHash;

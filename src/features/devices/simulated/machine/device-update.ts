@@ -55,6 +55,7 @@ export class DeviceUpdate {
   readonly #isFailing: boolean;
   readonly #effects: UpdateEffects;
   #state: 'downloading' | 'pausing' | 'installing' | 'ended' = 'downloading';
+  /** The hash of the bytes received so far. Undefined when no download is in progress. */
   #hash: RunningHash | undefined;
   #received = 0;
   #percent = 0;
@@ -119,6 +120,7 @@ export class DeviceUpdate {
     if (nowMs < this.nextMs) return;
     if (this.#state === 'pausing') return this.#request(nowMs);
     if (this.#state === 'downloading') return this.interrupt(nowMs, `no part within ${chunkTimeoutMs / 1000} s`);
+    // What remains is the end of the installation.
     if (this.#isFailing) return this.#fail('simulated failure');
     this.end();
     return this.#effects.installed(nowMs);
@@ -131,6 +133,7 @@ export class DeviceUpdate {
     this.#effects.endFetch();
   }
 
+  /** The URL for an HTTP download, or `undefined` if the file is fetched over MQTT. */
   get #url(): string | undefined {
     return this.#plan.download === 'auto' ? this.order.url : undefined;
   }

@@ -35,6 +35,7 @@ export class DeviceValues {
       if (value !== undefined) this.#values.set(name, value);
     }
     const model = this.#findModel(plan.firmwareProperty);
+    // Report the firmware version, unless the model declares that property with a type that it does not fit.
     if (model === undefined || acceptsPlain(model, plan.firmware)) this.version = plan.firmware;
   }
 

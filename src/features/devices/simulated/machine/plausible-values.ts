@@ -114,6 +114,7 @@ export function acceptsPlain(model: ValueModel, value: string | number | boolean
 
 const anyNumber: ValueModel = { type: 'number' };
 
+/** The fields to generate for an object. One with arbitrary keys (`items`) gets a single field. */
 function fieldsOf({ fields, items }: ValueModel): readonly (readonly [string, ValueModel])[] {
   if (fields !== undefined) return Object.entries(fields);
   return items === undefined ? [] : [['first', items]];
@@ -138,6 +139,7 @@ function findNumber(
   const isWhole = type === 'integer';
   const [lowerBound, upperBound] = isWhole ? [Math.ceil(min), Math.floor(max)] : [min, max];
   if (lowerBound > upperBound) return undefined;
+  // Enough decimals for three significant digits of the range's width, and at least two for a counter.
   const needed = Math.max(grows ? 2 : 0, Math.min(12, 2 - Math.floor(Math.log10(high - low))));
   const rounded = Number(target.toFixed(isWhole ? 0 : needed));
   // Adding 0 turns -0 into 0.
@@ -152,6 +154,10 @@ function bandOf(name: string, model: ValueModel): Band {
   return band;
 }
 
+/**
+ * Uses the typical range if it fits the model's limits. Otherwise it takes the middle half between two limits, or a
+ * range of 100 next to a single limit.
+ */
 function chooseBand(name: string, { unit, min = -Infinity, max = Infinity }: ValueModel): Band {
   const typical =
     typicalBands.find(([, units]) => unit !== undefined && unit !== '' && units.test(unit)) ??

@@ -53,6 +53,7 @@ export class ExpressionReader {
     return value;
   }
 
+  /** Reads an expression without a trailing `if`, which in a `for` statement is the loop's filter. */
   readWithoutIf(): Compute {
     return this.#readLogic('or', () => this.#readLogic('and', () => this.#readNot()));
   }
@@ -93,6 +94,7 @@ export class ExpressionReader {
     }
   }
 
+  /** Reads the binary operators of one precedence level, which is an index into `operators`. */
   #readLevel(level: number): Compute {
     if (level === operators.length) return this.#readFilters(this.#readSigned());
     let value = this.#readLevel(level + 1);
@@ -124,6 +126,7 @@ export class ExpressionReader {
     return this.#readMembers((run) => (run.charge(1), findMember(value(run), name)));
   }
 
+  /** Reads an index `[i]` or a slice `[from:to]`. `chargeFor` charges for the size of a value, and returns it. */
   #readItem(value: Compute): Compute {
     const tokens = this.#tokens;
     const from = tokens.peek() === ':' ? nothing : this.read();
@@ -147,6 +150,7 @@ export class ExpressionReader {
     const isNegated = tokens.take('not');
     const name = tokens.next();
     const test = find(tests, name === 'None' ? 'none' : name, 'test');
+    // A test that declares two parameters takes an argument, as in `is eq 3`.
     const other = test.length > 1 ? this.#readMembers(this.#readValue()) : nothing;
     return this.#readFilters(apply((left, right) => isTrue(test(left, right)) !== isNegated, value, other));
   }
@@ -257,8 +261,8 @@ function find<Found>(known: Readonly<Record<string, Found>>, name: string, kind:
 }
 
 /**
- * The result of an `if` without `else`. It is counted, so that it is not mistaken for a field that the payload does not
- * have.
+ * The result of an `if` without `else`. It is counted in `omittedCount`, because any other missing value in the output
+ * means that the payload lacks a field, which discards the template's whole result.
  */
 function omit(run: Run): undefined {
   run.omittedCount += 1;

@@ -17,6 +17,7 @@ export function formatWithPercent(run: Run, text: string, values: readonly unkno
 export function formatWithBraces(run: Run, text: string, values: readonly unknown[]): string {
   let next = 0;
   return text.replaceAll(/\{\{|\}\}|\{(\d{0,2})(?::([^{}]{0,8}))?\}/g, (all, place?: string, form?: string) =>
+    // `{{` and `}}` are escaped braces. An empty position takes the next value.
     place === undefined
       ? all.charAt(0)
       : run.chargeFor(formatValue(values[place === '' ? (next += 1) - 1 : Number(place)], form ?? '')),

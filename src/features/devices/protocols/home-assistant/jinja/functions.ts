@@ -43,6 +43,7 @@ function argument({ list, named }: Call, at: number, name: string): unknown {
   return at < list.length ? list[at] : findOwn(named, name);
 }
 
+/** Falls back to the call's `default` argument, at position `at`, if the value is missing. */
 const orDefault = (value: unknown, call: Call, at = 0): unknown => value ?? argument(call, at, 'default');
 
 /** Makes a built-in from a function on strings. A missing value stays missing. */
@@ -67,6 +68,7 @@ function fromJson(text: string, { run }: Call): unknown {
   return value;
 }
 
+/** Makes a built-in from a function on lists. A missing value stays missing. */
 function ofList(run: (items: readonly unknown[], call: Call) => unknown): Callable {
   return (value, call) => {
     if (typeof value === 'string') call.run.charge(value.length);
@@ -74,6 +76,7 @@ function ofList(run: (items: readonly unknown[], call: Call) => unknown): Callab
   };
 }
 
+/** Makes a filter that applies a binary operator to the value and the first argument. */
 function withFirst(operator: Operator): Callable {
   return (value, { list }) => operator(value, list[0]);
 }
@@ -86,6 +89,7 @@ function bitwise(run: (left: bigint, right: bigint) => bigint): Callable {
 
 function toInteger(value: unknown, call: Call): unknown {
   const text = toText(value).trim();
+  // An integer too long for a number stays a string, so that it keeps all its digits.
   if (isLongInteger(text)) return text;
   const base = toNumber(argument(call, 1, 'base') ?? 10);
   const prefix = typeof value === 'string' ? prefixes.get(base) : undefined;
@@ -245,6 +249,7 @@ const timeSteps = 16;
 
 function toTimeMs(value: unknown, run: Run): number {
   run.charge(timeSteps);
+  // A number is a Unix time in seconds. Templates represent times as ISO 8601 strings.
   return findIsoTimeMs(toText(value)) ?? toNumber(value) * 1000;
 }
 
@@ -371,7 +376,7 @@ export const functions: Readonly<Record<string, Callable>> = {
   utcnow: now,
   range,
   dict: toObject,
-  // Zigbee2MQTT uses this, and Python makes an object of the pairs.
+  // Zigbee2MQTT calls this with a list of pairs, and expects the same result as from `dict`.
   'dict.from_keys': toObject,
   zip: ofList((items, { list }) => {
     const others = toList(list[0]);

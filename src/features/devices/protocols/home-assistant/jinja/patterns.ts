@@ -38,6 +38,7 @@ function compile(run: Run, source: string): LinearPattern {
   if (source.length > 256) throw failure('a regular expression has more than 256 characters');
   // When ignoring case, RE2 iterates over every character of a wide range or class.
   const wideClasses = source.match(/-(?:\\[^\W_dsw]|\\?[^\0-\x7f])|\\p/gi)?.length ?? 0;
+  // The weights estimate the compile time in steps. Wide classes cost far more with the flag `i`.
   run.charge(500 + source.length * Math.min(copies, 1000) + wideClasses * (/\(\?[a-zU-]*i/.test(source) ? 7000 : 150));
   const pattern = toLinearPattern(source);
   if (typeof pattern === 'string') throw failure(`a regular expression cannot run: ${pattern}`);

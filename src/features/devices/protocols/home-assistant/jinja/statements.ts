@@ -15,6 +15,7 @@ export type Statement = (run: Run, output: unknown[]) => void;
 export function readStatements(parts: Part[]): Statement {
   const body = readBody(parts);
   const [rest] = parts;
+  // A remaining part is an `else` or `end…` without its opening statement.
   if (typeof rest === 'object') throw rest.words.unexpected();
   return body;
 }
@@ -29,6 +30,7 @@ function readBody(parts: Part[]): Statement {
     else statements.push(part.isStatement ? readStatement(part.words, parts) : print(readToEnd(part.words)));
   }
   return (run, output) => {
+    // A pending `break` or `continue` (`jump`) skips the remaining statements.
     for (const statement of statements) if (run.jump === undefined) statement(run, output);
   };
 }
@@ -39,6 +41,7 @@ function print(value: Compute): Statement {
 
 function readToEnd(words: Tokens): Compute {
   const value = new ExpressionReader(words).read();
+  // The empty token is the end of the tag.
   words.expect('');
   return value;
 }

@@ -24,6 +24,7 @@ export class Tokens {
     return this.peek(-1);
   }
 
+  /** Consumes the next token if it is `word`. */
   take(word: string): boolean {
     if (this.peek() !== word) return false;
     this.#at += 1;
@@ -35,6 +36,7 @@ export class Tokens {
     if (!this.take(word)) throw this.unexpected();
   }
 
+  /** Consumes an identifier. Throws if the next token is not one. */
   name(): string {
     if (!/^[a-z_]\w*$/i.test(this.peek())) throw this.unexpected();
     return this.next();
@@ -51,6 +53,7 @@ export function splitTemplate(text: string): Part[] {
   let rest = text.trim();
   for (let tag = /\{([{%#])(-?)/.exec(rest); tag !== null; tag = /\{([{%#])(-?)/.exec(rest)) {
     const before = rest.slice(0, tag.index);
+    // A `-` just inside a tag's delimiter strips the whitespace on that side.
     parts.push(tag[2] === '-' ? before.trimEnd() : before);
     rest = rest.slice(tag.index + tag[0].length);
     const tokens: string[] = [];
@@ -65,6 +68,7 @@ export function splitTemplate(text: string): Part[] {
   return [...parts, rest].filter((part) => part !== '');
 }
 
+/** One token: a quoted string, a number, a name, a two-character operator, or any other single character. */
 const word =
   /'(?:\\[^]|[^'\\])*'|"(?:\\[^]|[^"\\])*"|(?<![\w.])\d+(?:\.\d+)?(?:e[+-]?\d+)?(?!\w)|\w+|[=!<>]=|\/\/|\*\*|\S/g;
 

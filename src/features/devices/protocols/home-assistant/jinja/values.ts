@@ -10,6 +10,7 @@ import { hasFields } from '../../../../../base/value-paths.js';
 
 /** The state of one evaluation of a template: its variables and its step budget. */
 export class Run {
+  /** The variables in scope. */
   names: Map<string, unknown>;
   /** The results of `namespace()`: the only objects that a template may change. */
   readonly namespaces: Set<unknown> = new Set();
@@ -17,6 +18,7 @@ export class Run {
   stepsLeft: number;
   /** The number of values that were omitted on purpose, by an `if` without `else`. */
   omittedCount = 0;
+  /** Set by `break` or `continue`, until the enclosing loop handles it. */
   jump: 'break' | 'continue' | undefined;
 
   constructor(names: Map<string, unknown>, nowMs: number, steps: number) {
@@ -149,6 +151,7 @@ export function calculate(run: (left: number, right: number) => number): Operato
 
 function add(left: unknown, right: unknown): unknown {
   if (Array.isArray(left) && Array.isArray(right)) return [...left, ...right];
+  // Concatenate strings, except for a 64-bit integer that is held as a string and added to a number.
   const isText = typeof left === 'string' && !(typeof right === 'number' && isLongInteger(left));
   return isText ? left + toText(right) : findNumber(toNumber(left) + toNumber(right));
 }
