@@ -17,12 +17,17 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
   const [hash, setHash] = useState(location.hash);
   const heading = useRef<HTMLHeadingElement>(null);
   const cluster = useCluster(session);
+  // The alphabetical order puts `bad` before `warn`.
   const problems = [...(cluster.data?.problems ?? []), ...useModuleProblems(session)].toSorted((left, right) =>
     left.tone.localeCompare(right.tone),
   );
   const props = { session, cluster, problems };
   const allowed = views.filter(({ area, isForOperator, isForTenant }) => {
+    // A tenant is a customer who shares the cluster, and an operator is any user without a tenant. Some views are only
+    // for one of them.
     if (session.tenant === undefined ? isForTenant : isForOperator) return false;
+    // `session.view` lists the areas that the user may view. A view without an area needs the permission to subscribe
+    // instead.
     return area === undefined ? session.maySubscribe : [area].flat().some((one) => session.view.includes(one));
   });
   const view = allowed.find(({ name }) => name === viewName() || viewName() === '');
@@ -66,9 +71,11 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
   );
 }
 
+/** Renders a view, or explains why it cannot be shown. */
 function Content({ view, ...props }: ViewProps & { view: View }): VNode {
   const [error] = useErrorBoundary(reportError);
   if (error !== undefined) return <Notice text={`This view has failed: ${messageOf(error)}`} />;
+  // `needs` holds the module that some node must run for this view, and the advice and command to show if none does.
   if (view.needs !== undefined && !props.session.modules.includes(view.needs[0])) {
     // A tenant cannot start a node, so do not suggest it.
     if (props.session.tenant !== undefined) {

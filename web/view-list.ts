@@ -14,10 +14,11 @@ export interface View {
    * If undefined, the view requires permission to subscribe.
    */
   readonly area?: AdminArea | readonly AdminArea[];
-  /** Hides the view from tenants, whatever their permissions. */
+  /** Hides the view from tenants, the customers who share a cluster, whatever their permissions. */
   readonly isForOperator?: true;
   /** Shows the view only to tenants. */
   readonly isForTenant?: true;
+  /** The subtitle of the page. */
   readonly about: string;
   /** The CLI command that shows the same information. */
   readonly command?: string;

@@ -84,10 +84,12 @@ async function runScenario(scenario: SimScenario): Promise<void> {
   const totals: Record<string, number> = {};
   const startedMs = performance.now();
   const { from } = flags;
+  // `weight` is the relative cost of a seed. Costly scenarios get fewer seeds, unless the user named them.
   const list = chooseSeeds(from, flags.seeds, names.length === 0 ? (scenario.weight ?? 1) : 1);
   const seeds = list.length;
   for (const seed of list) {
     const outcome = await runSeed(scenario, seed);
+    // Disables the `AsyncLocalStorage` that the run may have enabled, which would slow down all later runs.
     endCallStorage();
     for (const [name, count] of Object.entries(outcome.counts)) addCount(totals, name, count);
     if (outcome.ok) passed += 1;

@@ -48,7 +48,8 @@ export class SimCluster {
   readonly simulator: Simulator;
   readonly network: SimNetwork;
   /**
-   * Number of slots of the device directory. Fewer slots make a simulation faster. Set it before the first node starts.
+   * Number of slots (hash partitions) of the device directory, which tracks the node that each device is connected to.
+   * Fewer slots make a simulation faster. Set it before the first node starts.
    */
   deviceSlots = 8;
   /** @internal Number of slots for each type of keyed object that does not set `slots`. */
@@ -74,6 +75,8 @@ export class SimCluster {
   /** `names` are the machines, with one node on each. The first three are the seeds. */
   constructor(seed: number, names: readonly string[]) {
     this.simulator = new Simulator({ seed });
+    // Optional features are loaded by dynamic imports, which take real time. Simulated time waits for them, so that
+    // runs stay deterministic.
     this.simulator.pauseUntil(loadFeatures([...features, rsocketLogins]));
     this.network = new SimNetwork(this.simulator);
     this.#names = names;

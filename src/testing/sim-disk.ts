@@ -57,6 +57,7 @@ type DiskCall = (share: number) => void;
 export class SimDisk {
   readonly faults: DiskFaults = healthyDisk();
   readonly counts: DiskCounts = { writes: 0, syncs: 0, writeFaults: 0, syncFaults: 0, syncLies: 0, full: 0 };
+  /** The directory tree of the disk. */
   readonly names: DiskNames = new DiskNames();
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #random: Random;
@@ -73,6 +74,7 @@ export class SimDisk {
     this.#random = random;
   }
 
+  /** The current process generation. A process compares it with the value at its start to detect that it was killed. */
   get life(): number {
     return this.#generation;
   }
@@ -86,6 +88,7 @@ export class SimDisk {
     this.#generation += 1;
     const calls = this.#calls;
     this.#calls = new Set();
+    // Performs 0, 1/3, 2/3 or all of each call's work.
     for (const call of calls) call(this.#random.below(4) / 3);
   }
 
@@ -147,6 +150,7 @@ export class SimDisk {
    * process is killed.
    */
   lock(generation: number): () => void {
+    // A process that was already killed must not take the lock from its successor.
     if (generation !== this.#generation) return () => undefined;
     if (this.#lockGeneration === this.#generation) {
       throw new ClusterError('in-use', 'another simulated process has the folder');
@@ -223,6 +227,7 @@ class DiskNames {
     return contents;
   }
 
+  /** Whether a file or directory exists. The empty path is the root directory. */
   has(path: string): boolean {
     return path === '' || this.#visible.has(path);
   }

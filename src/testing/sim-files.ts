@@ -18,12 +18,15 @@ export class SimFiles implements Files {
   }
 
   async lock(): Promise<() => Promise<void>> {
+    // `life` is the disk's process generation. It is read before the call, so that a process that is killed meanwhile
+    // gets no lock.
     const { life } = this.#disk;
     const unlock = await this.#disk.perform(() => this.#disk.lock(life));
     return () => Promise.resolve(unlock());
   }
 
   list(directory: string): Promise<readonly FileEntry[]> {
+    // `names` is the disk's directory tree, and `names.in` lists the entries of one directory.
     const { names } = this.#disk;
     return this.#withOpenFile(() =>
       names.in(directory).map((name) => {
@@ -53,6 +56,7 @@ export class SimFiles implements Files {
       let directory = '';
       for (const name of path.split('/')) {
         directory = directory === '' ? name : `${directory}/${name}`;
+        // An entry without a file is a directory.
         if (!names.has(directory)) names.set(directory, undefined);
       }
     });
@@ -82,6 +86,7 @@ export class SimFiles implements Files {
     return this.#disk.perform(() => ({ freeBytes, totalBytes: faults.totalBytes }));
   }
 
+  /** Performs a call that needs a new file descriptor, and so fails while the process is at its limit of open files. */
   #withOpenFile<T>(work: (share: number) => T): Promise<T> {
     return this.#disk.perform((share) => {
       if (this.#disk.faults.lacksOpenFiles === true) throw new ClusterError('disk-failed', 'too many open files');
@@ -113,6 +118,7 @@ class SimOpenFile implements OpenFile {
       const bytes = joined(parts);
       const isFull = at + bytes.length - this.#file.size > this.#disk.freeBytes;
       const isFaulty = this.#disk.happens(faults.writeFailPercent);
+      // A write that fails still writes half of its bytes.
       const done = isFull || isFaulty ? 0.5 : share;
       this.#file.write(done === 1 ? bytes : bytes.subarray(0, Math.floor(bytes.length * done)), at);
       if (isFull) counts.full += 1;
@@ -125,6 +131,8 @@ class SimOpenFile implements OpenFile {
   sync(): Promise<void> {
     const { counts, faults } = this.#disk;
     counts.syncs += 1;
+    // The sync covers the sectors that are dirty now. `makeSafe` makes them durable, and `putBack` marks them as dirty
+    // again.
     const sectors = this.#file.takeDirty();
     return this.#disk.perform((share) => {
       if (share < 1) {

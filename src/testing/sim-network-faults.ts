@@ -52,6 +52,10 @@ export interface FaultCounts {
   piecesHeld: number;
   /** Total bytes of connection data. */
   streamBytes: number;
+  /**
+   * Dials that failed: rejected by the target, left without any response, or accepted by a middlebox that forwards
+   * nothing.
+   */
   dialsRefused: number;
   dialsSilenced: number;
   dialsSwallowed: number;
@@ -174,10 +178,12 @@ export class SimFaults implements NetworkConditions {
     else this.#dark.delete(host);
   }
 
+  /** Returns the delay of a datagram, or `undefined` if it is lost. */
   datagramDelayMs(from: string, to: string, lengthBytes: number): number | undefined {
     const { counts } = this;
     counts.datagrams += 1;
     counts.datagramBytes += lengthBytes;
+    // Mixes the length into the run's fingerprint, the hash that detects nondeterminism.
     this.#simulator.mark(lengthBytes);
     const faults = this.#edge(from, to);
     if (lengthBytes > faults.mtuBytes) counts.tooLong += 1;
@@ -187,6 +193,7 @@ export class SimFaults implements NetworkConditions {
     return undefined;
   }
 
+  /** Returns the delay of a second copy of a datagram, or `undefined` if it is not duplicated. */
   duplicateDelayMs(from: string, to: string): number | undefined {
     const faults = this.#edge(from, to);
     if (!happens(this.#draw.duplicate, faults.duplicatePercent) || this.#isCut(from, to)) return undefined;
@@ -194,6 +201,7 @@ export class SimFaults implements NetworkConditions {
     return this.#delay(from, faults);
   }
 
+  /** Decides what happens to a dial. `open` means that no fault is injected. */
   dialFate(from: string, to: string): DialFate {
     const fate = this.#fates.get(to) ?? 'open';
     if (from === to || fate === 'open') return 'open';
@@ -203,6 +211,7 @@ export class SimFaults implements NetworkConditions {
     return fate;
   }
 
+  /** Returns how many of the bytes that wait on a connection form the next chunk. */
   chunkBytes(from: string, to: string, waitingBytes: number): number {
     const { chunkBytesMax } = this.#edge(from, to);
     const sizeBytes =
@@ -211,6 +220,7 @@ export class SimFaults implements NetworkConditions {
     return sizeBytes;
   }
 
+  /** Returns the delay of a chunk including retransmissions, or `undefined` while the connection is blocked. */
   streamDelayMs(from: string, to: string): number | undefined {
     this.counts.pieces += 1;
     const faults = this.#edge(from, to);
@@ -231,6 +241,7 @@ export class SimFaults implements NetworkConditions {
     return delayMs;
   }
 
+  /** Delivers a network event through the event loop of the receiving machine. */
   arrive(host: string, kind: ArrivalKind, run: () => void): void {
     const loop = this.#hosts.get(host);
     if (loop === undefined) run();

@@ -51,10 +51,10 @@ export type StallPhase = 'timer' | 'io' | 'immediate';
  * The event loop of one simulated machine. `SimNetwork` creates one per machine, and all timers, packets and disk
  * completions of its process pass through it.
  *
- * It follows Node's phases: expired timers, then arrivals (at most 32 per turn, like libuv), then the callbacks of
- * `afterTurn`. While the process is blocked, or an event costs processor time, further events are queued and then run
- * in that order. Each event of the machine is one event of the simulator, so promise callbacks run between them, as in
- * Node.
+ * A turn is one iteration of the loop. It follows Node's phases: expired timers, then arrivals (packets and disk
+ * completions, at most 32 per turn, like libuv), then the callbacks of `afterTurn`, which resembles `setImmediate`.
+ * While the process is blocked, or an event costs processor time, further events are queued and then run in that order.
+ * Each event of the machine is one event of the simulator, so promise callbacks run between them, as in Node.
  *
  * `kill` discards all queued events, and no timer of the killed process fires afterwards. `revive` starts a new process
  * with a new `clock`.
@@ -81,6 +81,7 @@ export class SimHost {
   #phaseLeft = 0;
   /** Simulated time until which the process is blocked. */
   #busyUntil = 0;
+  /** Simulated time until which `blockIo` holds back all traffic. */
   #ioBlockedUntil = 0;
   /** True while a call of `#step` is scheduled in the simulator. */
   #isStepScheduled = false;
@@ -221,6 +222,8 @@ export class SimHost {
   #newClock(): Clock {
     const generation = this.#generation;
     const isLive = (): boolean => this.#up && this.#generation === generation;
+    // `machineMs` is the raw system clock. `wallMs` adds the correction that the node applies if it finds that clock
+    // wrong.
     const machineMs = (): WallMs => toWallMs(this.#simulator.wallMs() + this.#wallClockOffsetMs);
     const clock: Clock = {
       now: () => this.#time.hostAt(this.#simulator.now()),
@@ -343,6 +346,9 @@ export class SimHost {
     this.#phaseLeft = this.#turnEnds.size;
   }
 
+  /**
+   * Counts a datagram as queued. Returns false, and counts an overflow, if the queue is full. Other events always fit.
+   */
   #hasCapacity(event: HostEvent): boolean {
     if (!event.isDatagram) return true;
     if (this.#datagramsWaiting >= this.#datagramQueueMax) {
@@ -354,6 +360,7 @@ export class SimHost {
   }
 
   #releaseBlocked(): void {
+    // A later call of `blockIo` may have extended the block.
     if (this.ioDelayMs > 0) return;
     const released = this.#blocked;
     this.#blocked = [];

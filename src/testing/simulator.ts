@@ -30,6 +30,7 @@ export class Simulator implements Clock {
   readonly #wallStartMs: number;
   readonly #heap = new EventHeap();
   readonly #instant = new EventRing();
+  /** Receives the first failed assertion of the simulated code, through `watchInvariants`. */
   readonly #invariants: InvariantWatch = { broken: undefined };
   #now = 0;
   #ran = 0;
@@ -155,9 +156,11 @@ export class Simulator implements Clock {
 
   /** Mixes a number into the fingerprint, such as the result of a choice. */
   mark(value: number): void {
+    // 0x01000193 is the 32-bit FNV prime.
     this.#fingerprint = Math.imul(this.#fingerprint ^ value, 0x01000193) + 1;
   }
 
+  /** Marks the simulator as running, and returns the time at which the run ends. */
   #begin(durationMs: number): number {
     assert(!this.#running, 'a simulator that is not running already');
     assert(durationMs >= 0, `a duration of 0 ms or more, not ${durationMs}`);
@@ -166,6 +169,10 @@ export class Simulator implements Clock {
     return this.#now + durationMs;
   }
 
+  /**
+   * Runs one event at a time, with promise callbacks in between, until `condition` holds or the duration has passed.
+   * Resolves to whether the condition holds.
+   */
   #drive(durationMs: number, condition: () => boolean): Promise<boolean> {
     const end = this.#begin(durationMs);
     return new Promise<boolean>((resolve, reject) => {
@@ -180,8 +187,8 @@ export class Simulator implements Clock {
             stop();
             resolve(true);
           } else if (this.#runNext(end)) {
-            // A real turn lets the process handle signals. It comes after a fixed number of events, so runs stay
-            // deterministic.
+            // Yielding to the real event loop lets the process handle signals. It happens after a fixed number of
+            // events, so runs stay deterministic.
             (this.#ran % realTurnEvery === 0 ? afterRealTurn : afterPromises)(step);
           } else {
             this.#now = end;
@@ -292,6 +299,7 @@ class EventHeap {
 
 /** A ring buffer for events of the current moment. It grows when needed. */
 class EventRing {
+  /** The length is always a power of two, so that indexes can wrap with a bit mask. */
   #events: (SimEvent | undefined)[] = Array.from({ length: 64 });
   #head = 0;
   #size = 0;

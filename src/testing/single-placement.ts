@@ -64,6 +64,9 @@ export class SinglePlacement implements Placement {
     });
   }
 
+  /**
+   * Describes where a key is placed. `copy` would be the follower, and `ranked` lists the candidate owners, best first.
+   */
   explain(name: string, key: string): KeyPlacement {
     const role = this.#roles.get(name);
     const isOwned = role?.owns(key) === true;
@@ -83,6 +86,7 @@ export class SinglePlacement implements Placement {
   }
 }
 
+/** A role that this node has joined. It owns a slot exactly while `#records` has an entry for that slot. */
 class SingleRole implements PlacedRole {
   readonly missingNodes: readonly string[] = [];
   readonly name: string;
@@ -107,6 +111,7 @@ class SingleRole implements PlacedRole {
     }
   }
 
+  /** Runs the role's handler for a call, stores the change that it returns, and resolves to its response. */
   async run({ key, body }: KeyCall, from: string, remainingMs: number): Promise<Uint8Array> {
     const slot = this.slotOf(key);
     const result: CallResult = await this.#definition.handle({ key, slot, body, from, remainingMs });
@@ -134,11 +139,16 @@ class SingleRole implements PlacedRole {
     return this.#records.has(slot);
   }
 
+  /**
+   * Returns the slot's fencing token, which is constant because the owner never changes. Throws if the slot is not
+   * owned.
+   */
   tokenOf(slot: number): number {
     this.#recordsOf(slot);
     return 1;
   }
 
+  /** A slot is partial if it may lack records after a failover, which cannot happen here. */
   isPartial(): boolean {
     return false;
   }

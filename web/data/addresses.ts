@@ -11,6 +11,7 @@ interface Types {
   readonly answer: unknown;
 }
 
+/** Maps the path of each operation with this HTTP method to its input and response types. */
 type Declared<Method extends string> = {
   [One in KnownOperation as One extends { readonly http: `${Method} /api/${infer Path}` } ? Path : never]: One extends {
     readonly types?: infer Found extends Types;

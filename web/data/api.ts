@@ -26,11 +26,14 @@ export async function logOut(): Promise<void> {
 }
 
 async function send(path: string, init: RequestInit): Promise<Response> {
+  // `x-requested-with` tells the server that this page has its own login form, so that a 401 does not open the login
+  // dialog of the browser.
   const headers = { 'content-type': 'application/json', 'x-requested-with': 'page' };
   const response = await fetch(`api/${path}`, { ...init, headers }).catch((cause: unknown) => {
     throw new Error('The node of this console does not respond.', { cause });
   });
   if (response.ok) return response;
+  // The session has expired. Refetching it makes the page show the login form.
   if (response.status === 401) refresh(address('session'));
   const isJson = response.headers.get('content-type')?.includes('json') === true;
   const body: { readonly error?: { readonly message: string } } = isJson ? await response.json() : {};
@@ -106,8 +109,8 @@ export interface Loaded<T> {
 }
 
 /**
- * Polls an address every `everyMs`, or does nothing if `path` is undefined. A slow response lengthens an interval of 5
- * s or more. With 0, it refetches only on `refresh` and after errors.
+ * Polls an address every `everyMs`, or does nothing if `path` is undefined. If `everyMs` is 5 s or more, a slow
+ * response lengthens the interval. With 0, it refetches only on `refresh` and after errors.
  */
 export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<T> {
   const [state, setState] = useState<Loaded<T> & { readonly path?: string }>({});
@@ -141,8 +144,8 @@ export function useApi<T>(path: Address<T> | undefined, everyMs = 3000): Loaded<
 }
 
 /**
- * Returns the delay before the next poll. Rarely polled addresses may be expensive, such as the count of all devices,
- * so they are limited to about 3% of the time.
+ * Returns the delay before the next poll. Rarely polled addresses may be expensive, such as the count of all devices.
+ * Waiting 30 times as long as the request took keeps the server busy with them only about 3% of the time.
  */
 function pauseAfter(tookMs: number, everyMs: number): number {
   return everyMs < 5000 ? everyMs : Math.max(everyMs, 30 * tookMs);

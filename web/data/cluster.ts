@@ -19,7 +19,9 @@ export type Point = readonly [atMs: number, value: number];
 export interface Cluster extends ClusterSampleData {
   /** Returns the increase per second of one of a node's counters. */
   readonly rate: (node: SampledNode, read: (stats: NodeSummary) => number | undefined) => number | undefined;
+  /** Events per second that are published in the whole cluster. */
   readonly published: readonly Point[];
+  /** Events per second that the nodes send to each other. */
   readonly sent: readonly Point[];
   readonly problems: readonly Problem[];
 }
@@ -46,6 +48,7 @@ export function lostOf(stats: NodeSummary | undefined): number {
 
 /** Formats the number of responding nodes and of expected nodes, such as `2 of 3`. */
 export function countNodes({ nodes, gone }: Cluster): string {
+  // `gone` lists former members. Those that failed are still expected, unlike those that left.
   const failed = gone.filter(({ status }) => status === 'failed');
   return `${nodes.filter(({ stats }) => stats).length} of ${nodes.length + failed.length}`;
 }
@@ -59,6 +62,7 @@ const historyMs = 300_000;
 /** Polls the state of all nodes. Rates and time series start when the page opens. */
 export function useCluster(session: SessionInfo): Loaded<Cluster> {
   const loaded = useApi(session.view.includes('cluster') ? address('overview') : undefined, 900);
+  // The last five samples. Rates are computed against the oldest, which smooths them.
   const recent = useRef<readonly Cluster[]>([]);
   const data = useMemo(() => {
     if (loaded.data === undefined) return undefined;
@@ -104,6 +108,7 @@ function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], l
 }
 
 function findRegistryProblems(nodes: readonly SampledNode[]): readonly Problem[] {
+  // Only voters of the registry report this metric: 1 on the Raft leader, and 0 on the others.
   const voters = nodes.flatMap(({ stats }) => metricOf(stats, 'registry_leader') ?? []);
   // A node that has not responded yet may be the leader.
   const isKnown = nodes.every(({ stats, error }) => (stats ?? error) !== undefined);
@@ -119,6 +124,7 @@ function createRate(earlier: readonly SampledNode[]): Cluster['rate'] {
     const value =
       (1000 * ((read(stats) ?? Number.NaN) - (read(before) ?? Number.NaN))) /
       (stats.totals.nowMs - before.totals.nowMs);
+    // There is no rate if a value is missing (`NaN`), or if a restart has reset the counter.
     return value >= 0 && stats.totals.nowMs > before.totals.nowMs ? value : undefined;
   };
 }
@@ -139,6 +145,7 @@ function findProblems(
     });
   }
   if (lost > 0) problems.push({ tone: 'bad', text: `${name} is losing events.`, view: 'topics' });
+  // A lane is a node's outgoing queue of events for one peer, and `heldBytes` is its size.
   for (const { node, linked, heldBytes } of stats?.lanes ?? []) {
     if (!linked) problems.push({ tone: 'warn', text: `${name} has no link to ${node}.`, view: 'topology' });
     else if (heldBytes > slowBytes) {

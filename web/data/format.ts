@@ -45,6 +45,7 @@ export function durationToText(ms: number | undefined): string {
 export function timeToText(ms: number | undefined): string {
   if (ms === undefined) return '–';
   const date = new Date(ms);
+  // The Swedish locale gives the ISO format, such as `2026-01-31 14:05:00`.
   return date.toDateString() === new Date().toDateString() ? date.toLocaleTimeString('sv') : date.toLocaleString('sv');
 }
 

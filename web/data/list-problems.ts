@@ -42,6 +42,8 @@ export function listProblems(
       resources
         .filter(({ state }) => state === 'failed')
         .map(({ id, running, reason = '' }): FoundProblem => {
+          // A resource that has failed but is still `running` has started without becoming ready, such as a bridge that
+          // cannot write.
           if (running !== true) {
             return [{ tone: 'bad', text: `${id} has failed on ${node}.`, view: 'resources' }, undefined];
           }
@@ -65,7 +67,8 @@ export function listProblems(
       kind === 'stopped' ? /^bridge (.+), part /.exec(subject)?.[1] : undefined,
     ]),
     ...bridges
-      // A bridge on its first connection attempt is not a problem yet.
+      // `away` means that no node can send from one of the queues (`parts`) of a bridge. A bridge that is `connecting`
+      // is only a problem once an attempt has failed.
       .filter(
         ({ state, parts }) =>
           state === 'away' ||

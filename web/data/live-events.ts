@@ -30,12 +30,15 @@ let lastId = 0;
  */
 export function useLiveEvents(patterns: readonly string[], isEnabled: boolean, search = ''): Feed {
   const [feed, setFeed] = useState<Feed>({ events: [], leftOut: 0, state: 'connecting' });
+  // Incremented to rerun the effect, which reconnects.
   const [attempt, setAttempt] = useState(0);
   const isOn = useVisible() && isEnabled;
   const path = address('live', { limit: eventsMax, search, topic: patterns });
   useEffect(() => {
     if (!isOn) return undefined;
     const abort = new AbortController();
+    // Events are collected here and rendered four times per second, so that a busy topic does not cause a render per
+    // event.
     const fresh: LiveEvent[] = [];
     const timer = setInterval(() => {
       const added = fresh.splice(0).toReversed();

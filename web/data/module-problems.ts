@@ -11,6 +11,8 @@ const everyMs = 10_000;
  * disconnected bridges.
  */
 export function useModuleProblems(session: SessionInfo): readonly Problem[] {
+  // With a `revision`, the nodes list only the resources that are not ready. Every node has reached revision 0, so none
+  // waits.
   const reports = useApi(
     canRead(session, 'resources') ? address('resources/status', { revision: 0 }) : undefined,
     everyMs,

@@ -5,9 +5,9 @@ import { type Loaded, messageOf, useVisible } from './api.js';
 const debounceMs = 150;
 
 /**
- * Like `useApi`, for a result that takes several requests. `key` must cover everything that `load` depends on. The
- * previous result stays until the new one arrives, so that the layout and the focus are preserved. If `everyMs` is 0,
- * it reloads only after an error.
+ * Like `useApi`, for a result that takes several requests. `key` must cover everything that `load` depends on. After
+ * `key` changes, the previous result stays, with `isStale` set, until the new one arrives, so that the layout and the
+ * focus are preserved. If `everyMs` is 0, it reloads only after an error.
  */
 export function useLoad<T>(
   key: string,
@@ -28,6 +28,7 @@ export function useLoad<T>(
       if (!isActive) return;
       setState((before) => ({ key, data: before.key === key ? before.data : undefined, ...result }));
       const pauseMs = 'error' in result ? everyMs || 10_000 : everyMs;
+      // Waits at least ten times as long as the load took, so that slow loads do not keep the server busy.
       if (pauseMs > 0) timer = window.setTimeout(begin, Math.max(pauseMs, 10 * (performance.now() - startMs)));
     };
     const begin = (): void => void read();

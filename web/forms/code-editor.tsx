@@ -23,6 +23,7 @@ export interface EditorProps {
   readonly text: string;
   /** Called with the new text on each edit. If undefined, the editor is read-only. */
   readonly onInput?: ((text: string) => void) | undefined;
+  /** Numbers of the lines to mark as invalid. */
   readonly wrongLines?: readonly number[];
   /** Like `wrongLines`, but with a position and a message for each error. */
   readonly faults?: readonly TextError[];
@@ -51,6 +52,7 @@ const theme = EditorView.theme({
 
 /** Marks a change that came from the props, so that it is not reported back through `onInput`. */
 const externalChange = Annotation.define<true>();
+/** Holds the read-only state and the label, so that they can change without recreating the editor. */
 const access = new Compartment();
 
 function toAccess({ label, onInput }: EditorProps): Extension {
@@ -65,6 +67,7 @@ function complete(
   { state, pos, explicit }: CompletionContext,
 ): CompletionResult | null {
   const found = schema && onInput && completeYaml(schema, state.sliceDoc(0, pos));
+  // Unless the user requests completions (`explicit`), they only appear once a word has been started.
   if (found === undefined || (found.typedLength === 0 && !explicit)) return null;
   return { from: pos - found.typedLength, options: found.options };
 }
@@ -137,6 +140,7 @@ export function CodeEditor(props: EditorProps): VNode {
     if (host.current === null) return undefined;
     const own = createView(host.current.attachShadow({ mode: 'open' }), () => latestProps.current);
     view.current = own;
+    // Other components dispatch this event on the editor's element, with a line number as its `detail`.
     host.current.addEventListener('go-to-line', (event) => {
       const { to } = lineAt(own.state.doc, event instanceof CustomEvent ? Number(event.detail) : 1);
       own.dispatch({ selection: { anchor: to }, scrollIntoView: true });

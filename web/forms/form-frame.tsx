@@ -60,7 +60,10 @@ export function FieldError({ id, path }: { id?: string; path: Path }): VNode | n
   );
 }
 
-/** Shows a list or a map with its label and help. With `hasNoFault`, it leaves the error to its first item. */
+/**
+ * Shows a list or a map with its label, help and validation error. `hasNoFault` omits the error. It is set for a
+ * non-empty list, because its first item shows the same error.
+ */
 export function Section(props: { slot: Slot; hasNoFault?: boolean; children: ComponentChildren }): VNode {
   const { slot, hasNoFault = false, children } = props;
   const { label, schema, path, tools, isBare } = slot;

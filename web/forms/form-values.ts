@@ -82,9 +82,14 @@ export function fits(schema: FormSchema, value: unknown): boolean {
   if (kind === 'choice') return (schema.enum ?? [true, false]).some((word) => isSameWord(word, value));
   if (kind === 'number') return typeof value === 'number';
   if (findSource(schema, value) !== undefined) return true;
+  // A format such as a duration or a size also accepts a plain number.
   return typeof value === 'string' || (typeof value === 'number' && schema.format !== undefined);
 }
 
+/**
+ * True if the value can be this group: by its scalar shorthand (`short`), by its discriminator field (`tag`), by having
+ * one of the required fields, or else by having any known field or none at all.
+ */
 function fitsGroup({ properties = {}, required = [], tag, short }: FormSchema, value: unknown): boolean {
   if (!isFields(value)) return short !== undefined && isPlain(value);
   if (tag !== undefined) return fits(properties[tag] ?? {}, fieldOf(value, tag));
@@ -108,6 +113,7 @@ export function isSameWord(word: string | number | boolean, value: unknown): boo
  * Describes where a value comes from if the document does not contain it, such as a file or an environment variable.
  */
 export function findSource({ format }: FormSchema, value: unknown): string | undefined {
+  // The YAML parser represents a value with the tag `!hidden` or `!file` as a string that begins with the tag.
   const [, tag, name] = (typeof value === 'string' && /^!(hidden|file) (.+)$/.exec(value)) || [];
   if (tag !== undefined) return tag === 'hidden' ? 'Stored, and hidden' : `The file ${name}`;
   if (format !== 'secret' && format !== 'address' && format !== 'pem') return undefined;
@@ -117,8 +123,8 @@ export function findSource({ format }: FormSchema, value: unknown): string | und
 }
 
 /**
- * Chooses the choice of `anyOf` that shows a value. `preferred` wins if it fits. A map accepts any fields, so a group that
- * knows them takes precedence.
+ * Selects the choice of `anyOf` whose input shows a value. `preferred`, the user's last selection, wins if it fits,
+ * unless it is a map. A map accepts any fields, so a group whose required fields are present takes precedence.
  */
 export function chooseForm(schema: FormSchema, value: unknown, preferred?: FormSchema): FormSchema {
   const fallback = preferred ?? listCommonChoices(schema)[0] ?? {};
@@ -165,6 +171,8 @@ export function valueToText(value: unknown): string {
 
 /** Returns the schema of a document. For a bridge, that is the variant for its type of server. */
 export function chooseVariant(schema: FormSchema, value: unknown): FormSchema {
+  // `server` is a URL, an object with its own field `server`, or a list of these. Without a `type`, the scheme of the
+  // first URL decides.
   const [first] = toItems(fieldOf(value, 'server'));
   const address = fieldOf(first, 'server') ?? first;
   const scheme =
@@ -183,6 +191,8 @@ export function listFields(schema: FormSchema, value: unknown): readonly (readon
   return [...names].flatMap((name) => {
     const field = properties[name];
     if (field === undefined || name === tag) return [];
+    // `onlyIf` offers a field only while another field has one of certain values. A field that is already set is always
+    // listed.
     const [other = '', words] = field.onlyIf ?? [];
     const isOffered = words?.some((word) => isSameWord(word, fieldOf(value, other))) ?? field.deprecated !== true;
     return isOffered || findKey(value, name, field) !== undefined ? [[name, field] as const] : [];

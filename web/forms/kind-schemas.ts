@@ -13,6 +13,7 @@ async function load(): Promise<DeclaredKinds> {
  * they need no permission.
  */
 export function useDeclaredKinds(): DeclaredKinds | undefined {
+  // The schemas are in `cached`. Setting a new state object only triggers a render, or reports the failure to load.
   const [state, setState] = useState<{ readonly error?: unknown }>({});
   useEffect(() => {
     if (cached !== undefined) return setState({});
@@ -21,6 +22,7 @@ export function useDeclaredKinds(): DeclaredKinds | undefined {
       (error: unknown) => setState({ error }),
     );
   }, []);
+  // The error boundary of the view shows this message after "This view has failed: ".
   if ('error' in state) throw new Error('its forms did not load. Load the page again.', { cause: state.error });
   return cached;
 }

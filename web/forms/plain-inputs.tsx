@@ -17,6 +17,10 @@ interface ControlProps {
   readonly 'aria-invalid': boolean;
 }
 
+/**
+ * Surrounds a control with its label, error and help, and passes it the attributes that link them. `isBare` marks an
+ * item of a list or map, whose container shows the label and the help.
+ */
 function Labelled({ slot, children }: { slot: Slot; children: (props: ControlProps) => ComponentChildren }): VNode {
   const id = useId();
   const { label, schema, path, tools, isBare = false, isRequired = false } = slot;
@@ -56,6 +60,7 @@ export function TextInput(slot: Slot): VNode {
   const { schema, value, path, change } = slot;
   const { suggest } = useContext(formTools);
   const [typed, setTyped] = useState('');
+  // Describes where the value comes from if the document only refers to it, such as a file. The input then stays empty.
   const source = findSource(schema, value);
   const given = source === undefined ? valueToText(value) : '';
   // Show the text as typed while it still means the same value, so that `1.0` does not turn into `1` while the user

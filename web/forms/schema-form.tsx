@@ -51,6 +51,7 @@ export function SchemaForm({ schema: given, value, onChange, label, ...tools }: 
   );
 }
 
+/** Only changes the type: a `FormSchema` is a JSON Schema with further optional keywords. */
 function toFormSchema(schema: JsonSchema): FormSchema;
 function toFormSchema(schema: object): object {
   return schema;
@@ -79,6 +80,7 @@ function formToTitle(schema: FormSchema): string {
 function Either(slot: Slot): VNode {
   const { schema, value, label, change } = slot;
   const { anyOf = [], description, examples } = schema;
+  // Index in `anyOf` of the choice that was shown last, or -1 at first.
   const [preferred, setPreferred] = useState(-1);
   const chosen = chooseForm(schema, value, anyOf[preferred]);
   const index = anyOf.indexOf(chosen);
@@ -163,6 +165,10 @@ function changeField({ schema, value, path, change }: Slot, key: string, below: 
   else change([], withValue(toFields(schema, value), [key, ...below], next));
 }
 
+/**
+ * The inputs of a group's fields. Fields that are not in the schema's `main`, not required and not set are collapsed
+ * under "More fields".
+ */
 function Fields(slot: Slot): VNode {
   const { schema, path } = slot;
   const { main, required = [] } = schema;
@@ -258,6 +264,7 @@ function useRowFocus(count: number): readonly [RefObject<HTMLDivElement | null>,
   return [box, () => void (before.current = count)];
 }
 
+/** The rows of a list or map, with the buttons to add and remove them. */
 function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row; add: () => void }): VNode {
   const { slot, count, toRow, add } = props;
   const [visibleMax, setVisibleMax] = useState(itemsStep);
@@ -298,6 +305,7 @@ function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row;
   );
 }
 
+/** True if the items are groups, maps or lists rather than scalars. */
 function hasLargeItems(schema: FormSchema): boolean {
   const item = itemOf(schema);
   return hasParts(listCommonChoices(item)[0] ?? item);
@@ -314,6 +322,8 @@ function List(slot: Slot): VNode {
   const hasLines = !hasLargeItems(schema);
   const items = toItems(value);
   const count = Math.max(items.length, hasLines ? 1 : 0);
+  // Reports a change of one item. An emptied item stays as a blank row, except that emptying the only scalar removes
+  // the list. With `isSingle`, a list that is written as a single item keeps that form.
   const changeItem = (index: number, below: Path, given: unknown): void => {
     const isEmptied = below.length === 0 && given === undefined;
     const next = isEmptied ? blankOf(item) : given;

@@ -15,6 +15,8 @@ export interface Completion {
  */
 export function completeYaml(schema: FormSchema, textBefore: string): Completion | undefined {
   const lines = textBefore.split('\n');
+  // Splits the current line into its indentation with any list dashes, the key if the cursor is in a value, and the
+  // partly typed word.
   const [, indent = '', key, typed] = /^([ -]*?(?:- +)?)(?:([\w-]+): +)?(?!-)([\w.*-]*)$/.exec(lines.pop() ?? '') ?? [];
   if (typed === undefined) return undefined;
   const { names, siblings } = findContext(lines, indent);
@@ -29,6 +31,7 @@ export function completeYaml(schema: FormSchema, textBefore: string): Completion
 function findContext(lines: readonly string[], indent: string): { names: string[]; siblings: Set<string> } {
   const [names, siblings] = [[] as string[], new Set<string>()];
   let depth = indent.length;
+  // True while the lines, read upwards, belong to the map of the cursor. A dash begins a list item, and so a new map.
   let isSameMap = !indent.includes('-');
   for (const line of lines.toReversed()) {
     if (line.startsWith('---')) break;
@@ -52,6 +55,7 @@ function listForms(schema: FormSchema, seen = new Set<object>()): readonly FormS
   return [inner].flat().flatMap((one) => listForms(one, seen));
 }
 
+/** Returns the schemas that the value of the field `key` can have. */
 function stepInto(forms: readonly FormSchema[], key: string): readonly FormSchema[] {
   const isMeant = ([name, { aliases = [] }]: [string, FormSchema]): boolean =>
     [name, ...aliases].map(simplify).includes(simplify(key));
@@ -66,8 +70,11 @@ function listNames(forms: readonly FormSchema[], siblings: ReadonlySet<string>):
 }
 
 function listWords(forms: readonly FormSchema[]): Completion['options'] {
-  return forms
-    .flatMap((form) => form.enum ?? (form.type === 'boolean' ? [true, false] : (form.offers ?? [])))
-    .map(String)
-    .map((label) => ({ label, apply: /^[*%]/.test(label) ? `'${label}'` : label, info: '' }));
+  return (
+    forms
+      .flatMap((form) => form.enum ?? (form.type === 'boolean' ? [true, false] : (form.offers ?? [])))
+      .map(String)
+      // YAML requires quotes around a string that begins with `*` or `%`.
+      .map((label) => ({ label, apply: /^[*%]/.test(label) ? `'${label}'` : label, info: '' }))
+  );
 }

@@ -113,7 +113,9 @@ interface PathTarget {
   readonly node: ParsedNode | null;
   readonly rest: Path;
   readonly entry?: Entry;
+  /** All entries of the collection that contains `entry`, including it. */
   readonly siblings: readonly Entry[];
+  /** True inside a flow collection, which is YAML's inline syntax: `[a, b]` or `{a: 1}`. */
   readonly isInFlow: boolean;
   /**
    * Start of the nearest enclosing entry that is not inside a flow collection. Displaced comments are moved above it.
@@ -135,6 +137,7 @@ function parse(text: string): Document.Parsed {
   throw new Error(error.message.replace(/:\n.*/s, '.'));
 }
 
+/** Applies a change to the text with LF line endings, checks that the result is valid, and restores CRLF endings. */
 function edit(text: string, change: (text: string) => string): string {
   const hasReturns = text.includes('\r\n');
   const changed = change(hasReturns ? text.replaceAll('\r\n', '\n') : text);
@@ -152,6 +155,8 @@ function set(text: string, path: Path, value: unknown, before: readonly string[]
   const { node, rest } = target;
   const reached = path.slice(0, path.length - rest.length);
   const isFilled = isCollection(node) && node.items.length > 0;
+  // The path does not exist yet. Add an entry if the deepest node is a collection of the right kind, and otherwise
+  // replace that node.
   if (rest.length > 0) {
     return isFilled && isSeq(node) === (typeof rest[0] === 'number')
       ? add(text, target, withValue(undefined, rest, value), before)
@@ -184,6 +189,10 @@ function walk(text: string, root: ParsedNode | null, path: Path): PathTarget {
   return target;
 }
 
+/**
+ * Lists the entries of a map or list with their offsets. The parser's tokens `explicit-key-ind`, `map-value-ind` and
+ * `seq-item-ind` are `?`, `:` and `-`.
+ */
 function entriesOf(text: string, node: ParsedNode | null): Entry[] {
   if (isMap<ParsedNode, ParsedNode | null>(node)) {
     return node.items.map(({ key, value, srcToken }) => {
@@ -215,6 +224,7 @@ function endOf(text: string, node: ParsedNode | null): number {
   return text.slice(0, node.range[1]).trimEnd().length;
 }
 
+/** Replaces the value of the target, preserving its anchor. A target without an `entry` is the root of the document. */
 function replace(text: string, { node, entry, isInFlow, blockStart }: PathTarget, value: unknown): string {
   if (entry === undefined) {
     const [start, end] = [node?.range[0] ?? 0, endOf(text, node)];
@@ -224,9 +234,12 @@ function replace(text: string, { node, entry, isInFlow, blockStart }: PathTarget
   const span = { start: entry.head, end: entry.end };
   const anchor = node?.anchor === undefined ? '' : `&${node.anchor} `;
   if (isInFlow || anchor !== '') {
+    // An item of a flow list needs no separator, and a flow key that has no colon yet, as in `{a}`, needs one.
     const gap = entry.head === entry.start ? '' : text[entry.head - 1] === ':' || !isInFlow ? ' ' : ': ';
     return replaceSpan(text, span, `${gap}${anchor}${write([value], true)}`, blockStart);
   }
+  // Serializes the value in a dummy list or map, and cuts off the `-` or `k:`, so that its spacing and indentation fit
+  // an entry.
   const written = typeof entry.name === 'number' ? write([value], false).slice(1) : write({ k: value }, false).slice(2);
   return replaceSpan(text, span, indent(written, columnOf(text, entry.start)), blockStart);
 }
@@ -235,6 +248,7 @@ function replace(text: string, { node, entry, isInFlow, blockStart }: PathTarget
 function add(text: string, { node }: PathTarget, added: unknown, before: readonly string[]): string {
   const entries = entriesOf(text, node);
   const next = entries.findIndex(({ name }) => before.includes(String(name)));
+  // The entry next to which the new one goes. If `next` is -1, that is the last entry.
   const { start = 0, end = 0 } = entries.at(next > 0 ? next - 1 : next) ?? {};
   const isFirst = next === 0;
   if (isFlow(node)) {
@@ -250,10 +264,13 @@ function remove(text: string, { entry, siblings, isInFlow, blockStart }: PathTar
   if (entry === undefined) return set(text, [], {});
   const at = siblings.indexOf(entry);
   const [previous, next] = [siblings[at - 1], siblings[at + 1]];
+  // Removing the only entry would turn its collection into `null`, so write an empty collection instead. The root block
+  // map is exempt, because an empty text is read as an empty map.
   if (siblings.length === 1 && (path.length > 1 || isInFlow || typeof entry.name === 'number')) {
     return replace(text, walk(text, parse(text).contents, path.slice(0, -1)), typeof entry.name === 'number' ? [] : {});
   }
   const start = entry.start - columnOf(text, entry.start);
+  // An entry that begins its line is removed with its whole lines. Any other is removed with one adjacent separator.
   if (!isInFlow && text.slice(start, entry.start).trim() === '') {
     return replaceSpan(text, { start, end: lineEnd(text, entry.end) + 1 }, '', start);
   }
@@ -278,6 +295,7 @@ function commentsOf(token: unknown): { offset: number; source: string }[] {
   return Object.values(token).flatMap(commentsOf);
 }
 
+/** Extends a span to the comment lines directly above it, and to the end of its last line. */
 function withComments(text: string, { start, end }: Span): Span {
   const column = columnOf(text, start);
   const above = new RegExp(`(?<=^|\\n)(?: {${column}}#.*\\n)+ {${column}}$`).exec(text.slice(0, start));

@@ -7,7 +7,7 @@ import { isMap, isNode, isScalar, isSeq, parseDocument, stringify } from 'yaml';
 import { simplify } from '../../src/config/similar-names.js';
 import type { Path } from './yaml-edit.js';
 
-/** A validation error as a node reports it. */
+/** A validation error as the server reports it. Lines and columns start at 1. */
 interface PositionedError {
   readonly line: number;
   readonly column: number;
@@ -45,15 +45,19 @@ export function mapErrorsToFields(text: string, errors: readonly PositionedError
   const placed = errors.map(({ line, column, message }) => {
     const offset = lines.slice(0, line - 1).reduce((sum, { length }) => sum + length + 1, column - 1);
     const found = findPath(contents, offset);
+    // A message may begin with the path of its field, as in `actions[0].to: ...`.
     const [, start, rest = message] = /^([\w.[\]-]+): (.*)$/s.exec(message) ?? [];
     const named = start?.split(/[.[\]]+/).flatMap((step) => (/^\d+$/.test(step) ? Number(step) : step || []));
-    // A missing field has no position, so the node reports the position of its group.
+    // A missing field has no position, so the server reports the position of the enclosing object. In that case, use
+    // the path from the message.
     const isAtField = named === undefined || pathToKey(named.slice(-1)) === pathToKey(found.slice(-1));
     return [pathToKey(isAtField ? found : named), rest] as const;
   });
+  // Reversed, so that the first error of a field wins.
   return new Map(placed.toReversed());
 }
 
+/** Returns the path of the innermost entry that starts at or before `offset`. */
 function findPath(node: unknown, offset: number): Path {
   const startsBefore = (part: unknown): boolean => isNode(part) && (part.range?.[0] ?? Infinity) <= offset;
   if (isSeq(node)) {

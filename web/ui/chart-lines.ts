@@ -1,3 +1,8 @@
+/**
+ * Prepares time series for the charts of the web console, which the library uPlot draws. It merges series onto one time
+ * axis, and finds the gaps at which a line must break.
+ */
+
 /** A time range. */
 export interface Span {
   readonly fromMs: number;
@@ -8,6 +13,7 @@ export interface Span {
 export interface AlarmMark {
   readonly rule: string;
   readonly raisedMs: number;
+  /** The threshold that the alarm's rule checks, if it has one. */
   readonly limit: number | undefined;
 }
 
@@ -32,8 +38,8 @@ export interface Lines {
 export type Drawn = (number | null | undefined)[];
 
 /**
- * An interval counts as a gap if it is this many times the median interval. Periods and reports are not synchronized,
- * so twice the median is still normal.
+ * An interval counts as a gap if it is this many times the median interval. A device's reports are not aligned with the
+ * periods into which a query groups them, so a period can be empty, and twice the median is still normal.
  */
 const gapFactor = 2.5;
 
@@ -48,7 +54,7 @@ export function toDrawn({ timesMs, lines }: Lines): { readonly timesMs: number[]
   const indexByTime = new Map(timesMs.map((ms, index) => [ms, index]));
   const drawn = lines.map(({ values }, line) => {
     let isInGap = false;
-    // uPlot omits only the space around each `null`, so every timestamp in a gap needs one.
+    // uPlot only leaves out the space around each `null`, so every timestamp in a gap needs one.
     return all.map((ms) => {
       const value = values[indexByTime.get(ms) ?? -1] ?? undefined;
       isInGap = value === undefined && (isInGap || gaps[line]?.has(ms) === true);
@@ -58,6 +64,7 @@ export function toDrawn({ timesMs, lines }: Lines): { readonly timesMs: number[]
   return { timesMs: all, drawn };
 }
 
+/** Returns a timestamp for each gap in a series, half a millisecond after the last value before the gap. */
 function findGaps(timesMs: readonly number[], values: Line['values']): ReadonlySet<number> {
   const own = timesMs.filter((_ms, index) => typeof values[index] === 'number');
   const steps = own.slice(1).map((ms, index) => ms - (own[index] ?? ms));

@@ -28,6 +28,7 @@ export function Chart({ points, ...props }: ChartProps): VNode {
 export function LinesChart({ note, ...props }: PlotProps & { readonly note?: string | undefined }): VNode {
   const { title, data, span } = props;
   const [isTable, setTable] = useState(false);
+  // Without a given time range (`span`), the time axis needs at least two points.
   const isDrawable = span !== undefined || data.timesMs.length > 1;
   const plot = isDrawable ? <Plot {...props} /> : <p class="empty">Waiting for more values.</p>;
   return (

@@ -26,6 +26,7 @@ export function goToLine(line: number): void {
   document.querySelector('#editor')?.dispatchEvent(new CustomEvent('go-to-line', { detail: line }));
 }
 
+/** The unsaved texts, by user and document. `began` is the document's stored text at the time of the first edit. */
 const drafts = new Map<string, { readonly text: string; readonly began: string }>();
 
 /**
@@ -92,6 +93,7 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
   const [reviewed, setReviewed] = useState<{
     text: string;
     changes: readonly ResourceDifference[];
+    /** Descriptions of stored versions that the change would overwrite unseen. */
     losses: string[];
     warning: string;
   }>();
@@ -107,8 +109,10 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
     else setReviewed({ text, changes, warning, losses: changes.flatMap((change) => findOverwrites(change, began)) });
   };
   const { changes = [], losses = [] } = reviewed ?? {};
+  // The user has changed the resource's name. Applying then creates a second resource and leaves the original.
   const isCopy = began !== undefined && began.id !== '' && changes.every(({ id }) => id !== began.id);
   const apply = async (): Promise<void> => {
+    // The text of each resource at the time of the review, with which the cluster detects a concurrent change.
     const before = Object.fromEntries(changes.map((change) => [change.id, change.before]));
     // The user has confirmed the warning, so the cluster need not require another confirmation.
     const confirmed = (reviewed?.warning ?? '') === '' ? {} : { yes: true };

@@ -65,6 +65,7 @@ export function onSubmit(
 }
 
 function applyFilter(values: FormValues): void {
+  // `after` and `afterTopic` are pagination cursors, so a new search starts on the first page.
   location.hash = linkWith({ ...values, after: '', afterTopic: '' });
   refresh();
 }

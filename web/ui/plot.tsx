@@ -27,6 +27,7 @@ export interface PlotProps {
   readonly keyboard?: { readonly keys: string; readonly onKey: (event: KeyboardEvent) => void };
 }
 
+/** The props of the latest render, with the series in uPlot's format (`drawn`). */
 type Latest = PlotProps & ReturnType<typeof toDrawn> & { readonly onCursor: (index: number | undefined) => void };
 
 const colours = 8;
@@ -119,6 +120,7 @@ function usePlot(now: Latest, hidden: readonly string[]): RefObject<HTMLDivEleme
   useLayoutEffect(() => {
     plot.current?.setData([timesMs, ...drawn]);
     for (const [at, { name }] of data.lines.entries()) {
+      // Series 0 of uPlot is the time axis.
       plot.current?.setSeries(at + 1, { show: !hidden.includes(name) });
     }
   }, [theme, drawn, hidden, span?.fromMs, span?.toMs, JSON.stringify([now.gaps, now.alarms])]);
@@ -174,12 +176,14 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
   const series = data.lines.map(({ colour }, index): uPlot.Series => {
     const stroke = colourOf(box, `line-${(colour ?? index) % colours}`);
     const filter = (): number[] => findDots(latest.current.drawn[index] ?? []);
+    // Fills the area under a single line with its colour at 10% opacity, by adding an alpha value to `rgb(...)`.
     const fill = isFromZero && data.lines.length === 1 ? stroke.replace(')', ', 0.1)') : 'transparent';
     return { stroke, width: 1.75, fill, points: { show: false, size: 5, fill: stroke, filter } };
   });
   const zoom = (plot: uPlot): void => {
     const { left, width } = plot.select;
     plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+    // A drag of a few pixels is a click, not a zoom.
     if (width <= 4) return;
     latest.current.onZoom?.({ fromMs: plot.posToVal(left, 'x'), toMs: plot.posToVal(left + width, 'x') });
   };
@@ -257,6 +261,10 @@ function findValueRange(
 
 const dayMs = 86_400_000;
 
+/**
+ * Formats the ticks of the time axis as months, dates or times, depending on their distance. The Swedish locale gives
+ * the ISO format.
+ */
 function timesToLabels(ticks: readonly number[]): string[] {
   const stepMs = (ticks[1] ?? 0) - (ticks[0] ?? 0);
   return ticks.map((ms) => {

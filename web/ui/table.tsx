@@ -43,6 +43,7 @@ export function Table<T>({
   selection,
 }: TableProps<T>): VNode {
   const box = useRef<HTMLDivElement>(null);
+  // The position of each row in the last render, by key. New rows go last while the order is frozen.
   const positions = useRef(new Map<unknown, number>());
   const positionOf = (row: T): number => positions.current.get(keyOf?.(row)) ?? positions.current.size;
   const isHeld = keepsOrder && box.current?.matches(':hover, :focus-within') === true;

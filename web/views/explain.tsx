@@ -39,6 +39,7 @@ export function Explain({ cluster }: ViewProps): VNode {
 }
 
 function Result({ from, receivers, groups, responders }: Receivers): VNode {
+  // `gets` says whether a subscription would receive the event: `yes`, `no` or `maybe`.
   const reached = receivers.filter(({ gets }) => gets !== 'no');
   const sure = new Set(reached.filter(({ gets }) => gets === 'yes').map(({ node }) => node));
   const others = [...new Set(reached.map(({ node }) => node))].filter((node) => !sure.has(node));

@@ -31,7 +31,8 @@ function countOf(state: keyof JobSummary['runs']): (job: JobSummary) => number |
 }
 
 function JobList(): VNode {
-  // Do not poll, because counting reads all runs from the registry.
+  // Do not poll, because counting reads all runs from the registry. With `partial`, a job whose runs cannot be counted
+  // is returned with an `error`, instead of failing the request.
   const loaded = useApi(address('jobs', { partial: true }), 0);
   return (
     <Card title="All jobs" note="Counted when this page opened. Ended runs count for as long as they are kept.">

@@ -41,9 +41,13 @@ export function Nodes({ cluster, session }: ViewProps): VNode {
   );
 }
 
+/**
+ * The table of all nodes. `gone` lists former members, and `rate` returns the increase per second of a node's counter.
+ */
 function NodeTable({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VNode {
   const cpuOf = (node: SampledNode): VNode | undefined => {
     const ms = rate(node, ({ totals }) => totals?.process?.cpuMs);
+    // `ms` is CPU milliseconds per second, so 1000 is one full core.
     return ms === undefined ? undefined : <Bar share={ms / 1000} text={`${Math.round(ms / 10)} %`} />;
   };
   const versions = new Set(nodes.flatMap((node) => versionOf(node) ?? []));
@@ -92,6 +96,8 @@ function MembershipMatrix({ cluster: { nodes, by } }: { cluster: Cluster }): VNo
   const toColumn = (name: string): Column<SampledNode> => [
     name,
     ({ differences }) => {
+      // `differences` lists the members about which this row's node disagrees with `by`. It is undefined if the node
+      // did not respond.
       const other = differences?.find((one) => one.name === name);
       return other === undefined ? (
         differences && <Badge of={own.get(name) ?? 'missing'} />

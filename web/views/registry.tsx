@@ -26,6 +26,8 @@ export function Registry(props: ViewProps): VNode {
 }
 
 function Keys({ mayChange }: { mayChange: boolean }): VNode {
+  // `stale` lets the node respond from its own replica, which may lag behind, so the page also works without a Raft
+  // leader.
   const loaded = useApi(address('registry', { path: parameter('path'), after: parameter('after'), stale: true }), 0);
   const tools = (
     <>

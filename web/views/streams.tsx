@@ -16,7 +16,8 @@ import { Table } from '../ui/table.js';
  * large stream can be split into partitions, each of which is listed like a stream.
  *
  * In a `StreamInfo`, `home` is the leader node and `copy` the replica. `first` is the sequence number of the oldest
- * record, and `next` is the one that the next record gets.
+ * record, and `next` is the one that the next record gets. `upstream` counts the records that a remote site has yet to
+ * send to its central cluster, the hub. `session.mayFollow` is the permission to read records.
  */
 export function Streams({ session }: ViewProps): VNode {
   const name = parameter('name');

@@ -33,6 +33,7 @@ function Rates({ cluster, mayTap }: { cluster: Cluster; mayTap: boolean }): VNod
       }
     }
   }
+  // Rates are compared at the displayed precision of one decimal, so that rows that look equal are sorted by name.
   const rows = [...topics.values()]
     .toSorted(
       (left, right) =>

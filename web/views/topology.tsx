@@ -72,6 +72,9 @@ export function Topology({ cluster }: ViewProps): VNode {
   );
 }
 
+/**
+ * Lists the lanes of all nodes. Sorting by the name of the state puts `up` last, and so the lanes with problems first.
+ */
 function readLanes({ nodes, rate }: Cluster): readonly Lane[] {
   const toLane = (from: SampledNode, lane: LaneSummary): Lane => ({
     ...lane,
@@ -103,6 +106,7 @@ function stateOf({ linked, suspect, heldBytes }: LaneSummary): Lane['state'] {
 function Drawing({ nodes, lanes }: { nodes: readonly SampledNode[]; lanes: readonly Lane[] }): VNode {
   const names = nodes.map(({ name }) => name).toSorted();
   const radius = names.length === 1 ? 0 : Math.max(170, names.length * 19);
+  // Places the nodes on a wide ellipse, starting at the top. Two nodes are placed side by side instead.
   const positionOf = (name: string): Position => {
     const angle = 2 * Math.PI * (names.indexOf(name) / names.length - (names.length === 2 ? 0.25 : 0));
     return [1.8 * radius * Math.sin(angle), -radius * Math.cos(angle)];

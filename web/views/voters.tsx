@@ -19,6 +19,7 @@ export function Voters({ session, cluster }: ViewProps): VNode | null {
   const loaded = useApi(addressOf('registry/voters'));
   if (loaded.data?.length === 0) return null;
   const mayChange = session.manage.includes('registry');
+  // The metric `registry_leader` is 1 on the Raft leader.
   const stats = cluster.data?.nodes.find((one) => metricOf(one.stats, 'registry_leader') === 1)?.stats;
   const [keys, bytes, sessions] = ['keys', 'bytes', 'sessions'].map((name) => metricOf(stats, `registry_${name}`));
   const add = (

@@ -15,8 +15,10 @@ const noLoginWarning =
  * cluster's registry.
  */
 export function Accounts({ session }: ViewProps): VNode {
+  // `session.manage` lists the areas that the user may change.
   const mayChange = session.manage.includes('resources');
   const warning = <Notice tone="info" text={mayChange && !session.needsLogin ? noLoginWarning : ''} />;
+  // The URL names a resource to edit or create.
   if (isResourcePage()) {
     return (
       <>

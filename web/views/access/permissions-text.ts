@@ -1,5 +1,6 @@
 import { fieldOf, toItems, valueToText } from '../../forms/form-values.js';
 
+/** The permission fields of an account, a role or a token, in display order. Each holds a list of what it allows. */
 const permissionNames = [
   'manage',
   'view',

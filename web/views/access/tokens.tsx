@@ -57,6 +57,7 @@ function toRevoke({ id, label, user }: TokenInfo): VNode {
 }
 
 function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {
+  // The server returns all tokens, so the cursor `after` is just a row offset.
   const start = Number(parameter('after')) || 0;
   const rows = all.toSorted((left, right) => right.createdMs - left.createdMs).slice(start, start + pageRows);
   return (
@@ -89,6 +90,7 @@ function TokenDialog(props: { onMade: (created: { id: string; token: string }) =
   const [isLimited, setLimited] = useState(false);
   const [permissions, setPermissions] = useState<unknown>({});
   const create = async ({ label = '', life, password = '' }: FormValues): Promise<void> => {
+    // `life` is the selected choice, such as `30 days`.
     const lifeMs = Number.parseInt(life ?? '', 10) * 86_400_000;
     const limit = isLimited && { rights: isFields(permissions) ? permissions : {} };
     props.onMade(await post('tokens/create', { label, lifeMs, password, ...limit }));

@@ -48,6 +48,7 @@ export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Ep
     };
     episodes.set(id, {
       ...before,
+      // `alarmSeverities` is sorted from highest to lowest, so this selects the higher of the two.
       severity: alarmSeverities.find((one) => one === severity || one === before.severity) ?? severity,
       handling: [...new Set([...before.handling, ...describeChange(entry, before)])],
       ...(textOf(entry, 'change') === 'cleared' && { endedMs: timeMs }),
@@ -56,13 +57,16 @@ export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Ep
   return [...episodes.values()].toSorted((left, right) => right.raisedMs - left.raisedMs);
 }
 
+/** Describes an entry for the `handling` list. `before` is the episode up to that entry. */
 function describeChange(entry: unknown, before: Episode): readonly string[] {
   const [change, by, note] = [textOf(entry, 'change'), textOf(entry, 'by'), textOf(entry, 'note')];
   const person = `by ${by || 'somebody'}${note && `: ${note}`}`;
   if (change === 'seen') return [`acknowledged ${person}`];
   if (change === 'escalated') return ['escalated'];
   if (change === 'raised') return textOf(entry, 'muted') === '' ? [] : ['muted'];
-  // When an alarm clears by itself, `by` still names the user who acknowledged it, possibly before the loaded range.
+  // `by` of a `cleared` entry names the user who cleared the alarm. But if the alarm cleared by itself, it names the
+  // user who acknowledged it. If that acknowledgement may lie before the loaded entries, the two cases look alike, and
+  // the neutral word "handled" is used.
   if (change !== 'cleared' || by === '' || before.handling.includes(`acknowledged ${person}`)) return [];
   const isCertain = before.hasRaise || before.handling.some((one) => one.startsWith('acknowledged'));
   return [`${isCertain ? 'cleared' : 'handled'} ${person}`];

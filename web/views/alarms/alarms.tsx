@@ -30,6 +30,8 @@ const seenField: FieldProps = { name: 'acknowledged', label: 'Acknowledged', hin
 export function Alarms({ session }: ViewProps): VNode {
   const lists = [
     ['', 'Active'] as const,
+    // `session.view` lists the areas that the user may view, and `session.modules` the built-in services that some node
+    // runs.
     ...(session.view.includes('devices') ? [['past', 'Past'] as const] : []),
     ...(session.modules.includes('mutes') ? [['mutes', 'Mutes'] as const] : []),
     ...(session.view.includes('rules') ? [['receivers', 'Receivers'] as const] : []),
@@ -80,6 +82,7 @@ function NoRule({ session }: { session: SessionInfo }): VNode {
 }
 
 function Active({ filter, session }: { filter: AlarmFilter; session: SessionInfo }): VNode {
+  // The API calls an acknowledged alarm `seen`.
   const seen = { yes: 'true', no: 'false' }[parameter('acknowledged')] ?? '';
   const isFiltered = seen !== '' || Object.values(filter).some((text) => text !== '');
   // A filtered query makes the node scan all alarms, so it is polled less often.

@@ -17,6 +17,7 @@ export function DeviceAlarms({
   session: SessionInfo;
 }): VNode | null {
   const mayView = session.view.includes('alarms');
+  // The module `alarms` only runs if some rule raises alarms. Without it, there is nothing to load.
   const hasRules = session.modules.includes('alarms');
   if (!mayView) return null;
   const past = (

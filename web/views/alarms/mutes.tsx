@@ -1,3 +1,8 @@
+/**
+ * The Mutes list of the Alarms page, and the Mute button of an alarm. A mute is a period in which matching alarms are
+ * still raised and listed, but run no actions, such as notifications.
+ */
+
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-handlers.js';
 import { address } from '../../data/addresses.js';

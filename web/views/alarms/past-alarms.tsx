@@ -16,6 +16,7 @@ import { useLabels, useModels } from './alarm-info.js';
 import { type AlarmFilter, AlarmReason, RuleLink, Subject } from './alarm-parts.js';
 
 const defaultRange = '24h';
+/** Number of timeline entries per page. */
 const changesMax = 500;
 
 interface PastProps {
@@ -51,6 +52,7 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
   const findModel = useModels(session);
   const range = readRange(defaultRange);
   const query = { ...range, device, name: rule ?? '', kind: 'alarm', after: parameter('after'), limit: changesMax };
+  // An empty `to` means that the range ends now, so only then can new entries arrive.
   const loaded = useApi(address('timeline', query), range.to === '' ? 5000 : 0);
   const findLabels = useLabels(session, loaded.data?.items.map((one) => one.device || undefined) ?? []);
   return (

@@ -17,6 +17,7 @@ import { Pages, Table } from '../../ui/table.js';
  */
 export function Bridges({ session }: ViewProps): VNode {
   const isRunning = session.modules.includes('bridges') && session.tenant === undefined;
+  // A page has 20 bridges. If it is full, the name of its last bridge is the cursor of the next page.
   const loaded = useApi(isRunning ? address('bridges', { after: parameter('after'), limit: 20 }) : undefined);
   const hasResources = session.modules.includes('resources');
   const mayAdd = hasResources && session.manage.includes('resources');
@@ -81,6 +82,8 @@ function Actions({ name, state }: Pick<BridgeInfo, 'name' | 'state'>): VNode {
 }
 
 function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange: boolean; mayEdit: boolean }): VNode {
+  // `trouble` is the reason why the bridge cannot write, and `intake.missed` counts events that never reached its
+  // queue.
   const { name, type, state, trouble, counters, intake, received, parts } = bridge;
   const reasons = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
   return (

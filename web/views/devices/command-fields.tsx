@@ -37,6 +37,7 @@ export function CommandFields({ command }: { command: CommandModel | undefined }
       isRequired={command?.input !== undefined}
     />
   );
+  // If the model declares no input for the command, the field is only offered under "More options".
   const isPlain = command !== undefined && command.input === undefined;
   return (
     <>

@@ -46,12 +46,15 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
     userPrefix: fleet.userPrefix,
     hasPassword: secretNames.includes('password'),
     hasToken: secretNames.includes('accessToken'),
+    // Known only if the user has just set it on this page.
     password: freshPassword.get(device),
     report: sampleReport(product, nowMs),
   };
   const hostFor = (listener: Listener): string => hostOf(listener, { node: session.node, host: location.hostname });
   const nameOf = (listener: Listener): string =>
     `${listener.scheme}://${hostFor(listener)}:${listener.port} at ${listener.node}`;
+  // Lower is better. The keys are the ways to log in: anonymously, with the device's password, with its token, or
+  // otherwise.
   const ranks = { none: 0, device: sender.hasPassword ? 0 : 2, token: sender.hasToken ? 0 : 2, other: 4 };
   const rank = (listener: Listener): number =>
     ranks[findLogin(listener, sender) ?? 'other'] + Number(listener.node !== session.node);
@@ -87,6 +90,10 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
   );
 }
 
+/**
+ * `missing` lists the nodes that did not report their listeners. `userPrefix` is only set for a tenant, a customer who
+ * shares the cluster.
+ */
 function explainNoListener({ listeners, missing, userPrefix }: FleetListeners): string {
   if (missing.length > 0) {
     return `No address is known, because these nodes do not respond or are of an earlier release: ${missing.join(', ')}.`;

@@ -25,6 +25,7 @@ export function DeviceNow({
   properties: Readonly<Record<string, unknown>> | undefined;
 }): VNode {
   const alarmed = listAlarmed(alarms);
+  // Flattens nested properties into their scalar values, in the order of the product's model.
   const values = Object.keys({ ...product?.properties, ...properties })
     .flatMap((name) => Array.from(leavesOf(keyToPath(name), findOwn(properties, name))))
     .flatMap(([property, value]) => (value === undefined || typeof value === 'object' ? [] : { property, value }));

@@ -49,6 +49,7 @@ export function Device({
   const values = useApi(loaded.data && address('devices/read', { device }), 2000);
   const active = useApi(loaded.data && canRead(session, 'alarms') ? address('alarms', { device }) : undefined, 5000);
   const alarms = active.data?.alarms.toSorted(compareUrgency) ?? [];
+  // `freshPassword` holds a password that the user has just set, for the Connect card. Forget it when the page closes.
   useEffect(() => () => freshPassword.clear(), []);
   return (
     <>

@@ -37,6 +37,7 @@ export function Devices({ session }: ViewProps): VNode {
     product: parameter('product'),
     label: parameter('label'),
     state: parameter('state'),
+    // Filters by the state of a device's desired values, which the cluster writes to it until it reports them.
     wanted: parameter('wanted'),
   };
   return (
@@ -69,6 +70,7 @@ function List(props: ListProps): VNode {
     5000,
   );
   const { data: counts, error } = useApi(address('devices/count', { product, label }), 10_000);
+  // True if there are no devices at all: the first page is empty although no filter is set.
   const isUnused = page.data?.devices.length === 0 && Object.values(filter).join('') + parameter('after') === '';
   const seen = page.data?.devices.map(({ device }) => nameToRef(device).product) ?? [];
   const choices = [...new Set(['', product, ...products.map(({ name }) => name), ...seen])].toSorted();

@@ -37,6 +37,7 @@ export function readSetting(text: string): unknown {
 export function findChanges(what: string, before: readonly Pair[], typed: readonly Pair[]): readonly Pair[] {
   const [old, now] = [new Map(before), new Map<string, string>()];
   for (const [given, text] of typed) {
+    // Names are trimmed, except for an existing one, which may have been stored with spaces.
     const name = old.has(given) ? given : given.trim();
     if (name === '' && text === '') continue;
     if (name === '' && !old.has(name)) throw new Error(`A ${what} has no name.`);

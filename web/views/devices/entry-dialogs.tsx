@@ -110,6 +110,7 @@ export function EditDialog({
   onClose: () => void;
 }): VNode {
   const { device, parent: oldParent = '' } = info;
+  // Settings that the product's model declares get inputs of their type. All others are edited as name-value strings.
   const declared = listTypedSettings(product, info.settings);
   const oldSettings = settingsToPairs(info.settings).filter(([name]) => !declared.some((one) => one.name === name));
   const [labels, setLabels] = useState(listOtherLabels(info.labels));
@@ -119,6 +120,7 @@ export function EditDialog({
     const allLabels = withName(labels, toNameLabel(info.labels), displayName);
     const changed = declared.flatMap(({ name, model, value }) => {
       const now = readModelField(typed, toFieldKey('setting', name), name, model);
+      // An empty string removes the setting.
       return JSON.stringify(now) === JSON.stringify(value) ? [] : [[name, now ?? ''] as const];
     });
     const entry: DeviceEntry = {
@@ -245,6 +247,7 @@ function SecretField({ label, hint, isRequired }: { label: string; hint?: string
   );
 }
 
+/** An editable list of names and values. `what` is the noun for one pair, `label` or `setting`. */
 function Pairs({
   what,
   legend,
@@ -267,6 +270,7 @@ function Pairs({
     />
   );
   const remove = (at: number, button: HTMLElement): void => {
+    // The clicked button is about to disappear, so move the focus to the Add button.
     button.closest('fieldset')?.querySelector<HTMLElement>(':scope > button')?.focus();
     onChange(pairs.toSpliced(at, 1));
   };

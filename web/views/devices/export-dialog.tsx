@@ -48,6 +48,7 @@ export function ExportDialog({
       const page = await get(address('devices/export', { ...query, after: at, limit: 1000 }));
       if (signal.aborted) return;
       devices.push(...page.devices.filter(({ device }) => only?.has(device) ?? true));
+      // Pages are sorted by name, so stop once the last selected device has been read.
       after = last !== undefined && (page.next ?? last) >= last ? undefined : page.next;
     }
     if (devices.length === 0) return setNote('None of these devices has an entry, so there is nothing to save.');

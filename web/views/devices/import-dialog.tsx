@@ -130,6 +130,7 @@ async function readPreview(file: File, product: string, scope: DeviceScope, sign
     const { result, changes } = await post('devices/try-put', { device: row.device, entry: row.entry });
     dryRunRows.push({ ...row, result, note: result === 'changed' ? changes.join(', ') : '' });
   };
+  // `givesUp: false` tries every row, even after many consecutive failures.
   const { failures } = await runOnEach(plan.rows.slice(0, dryRunRowsMax), tryRow, { signal, givesUp: false });
   for (const { item, why } of failures) dryRunRows.push({ ...item, result: 'refused', note: why });
   return { ...plan, trials: dryRunRows.toSorted((one, other) => rank(one) - rank(other) || one.line - other.line) };

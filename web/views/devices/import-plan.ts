@@ -39,10 +39,12 @@ export async function readImportPlan(
   models: readonly ProductModel[] = [],
 ): Promise<ImportPlan> {
   const file = openFile(bytes, product, models);
+  // Warns about likely typos in the values of settings, such as `9O` among `90` and `85`.
   const strays = new SettingTypoDetector(models, file.delimiter);
   const rows: ImportRow[] = [];
   const errors: { line: number; fault: string }[] = [];
   for await (const row of file.rows) {
+    // The parser's message suggests a command line option. Refer to the dialog's field instead.
     if ('fault' in row) errors.push({ ...row, fault: row.fault.replace('give --product', 'give a product above') });
     else {
       rows.push(row);

@@ -85,10 +85,12 @@ export function listColumns(
       'Last report',
       ({ reportedMs, fault }) => (fault === undefined ? reportedMs && timeToText(reportedMs) : `Not read: ${fault}`),
     ],
+    // `wanted` is set if the device has desired values, which the cluster writes to it until it reports them.
     rows.some(({ wanted }) => wanted !== undefined) && [
       'Desired',
       ({ wanted }) => wanted && <DesiredBadge of={wanted.state} />,
     ],
+    // `refused` is the last refusal of the login or the messages of the device.
     rows.some(({ refused }) => refused !== undefined) && [
       'Refused',
       ({ refused }) => refused && <Text of={`${timeToText(refused.timeMs)}: ${refused.why}`} max={240} />,
@@ -118,6 +120,7 @@ function DeviceLink({ of: { device, labels } }: { of: DeviceTableRow }): VNode {
  */
 function alarmColumn({ data, error }: Loaded<AlarmPage>): Column<DeviceTableRow> | false {
   const isComplete = error === undefined && data?.next === undefined && data?.partial !== true;
+  // The most urgent alarm comes last, so that it overwrites the others of its device in the map.
   const worstLast = data?.alarms.toSorted(compareUrgency).toReversed() ?? [];
   const severities = new Map(worstLast.map((alarm) => [findDevice(alarm), alarm.severity]));
   const read = ({ device }: DeviceTableRow): VNode | undefined => {

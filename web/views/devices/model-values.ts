@@ -66,6 +66,7 @@ export function sampleOf(model: ValueModel, nowMs: number): unknown {
   return Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, sampleOf(field, nowMs)]));
 }
 
+/** Returns 21.5, a plausible temperature, if the model allows it. Otherwise returns the allowed value nearest to 1. */
 function sampleNumber({ type, min = -Infinity, max = Infinity }: ValueModel): number {
   if (type === 'integer') return Math.min(Math.max(1, Math.ceil(min)), Math.floor(max));
   return min <= 21.5 && max >= 21.5 ? 21.5 : Math.min(Math.max(1, min), max);
@@ -132,6 +133,7 @@ function fitsInput(value: unknown, model: ValueModel): boolean {
   if (choices !== undefined) return choices.includes(value);
   if (type === 'text') return typeof value === 'string';
   if (type === 'number' || type === 'integer') return fitsNumberInput(value, model);
+  // A JSON input can show any value, but the input for a time cannot be prefilled.
   if (type !== 'object' || fields === undefined) return type !== 'time';
   if (typeof value !== 'object' || value === null) return false;
   return Object.entries(value).every(([name, one]) => {

@@ -40,6 +40,8 @@ export function Product({
   const counts = useApi(address('devices/count', { product: name }), 10_000).data;
   const alarms = useActiveAlarms(session);
   const target = refToName({ product: name, id: '*' });
+  // An account may be limited to some devices (`scope`). Changing the whole product requires access to all of its
+  // devices.
   const mayChange = session.manage.includes('devices') && page.data !== undefined && hasName(page.data.scope, target);
   const add = mayChange ? { label: 'Add a device', href: linkTo('devices', { product: name, new: 1 }) } : undefined;
   const tools = page.data !== undefined && page.data.devices.length > 0 && (

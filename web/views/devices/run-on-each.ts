@@ -31,6 +31,7 @@ export async function runOnEach<Item>(
     readonly givesUp?: boolean;
   },
 ): Promise<Progress<Item>> {
+  // All workers share this iterator, so each item is processed once.
   const rest = items.values();
   const failures: { item: Item; why: string }[] = [];
   let [done, failuresInRow, hasGivenUp] = [0, 0, false];

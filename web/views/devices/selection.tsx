@@ -136,6 +136,7 @@ function listActions(product: ProductModel | undefined): readonly BulkAction[] {
     label: 'Send a command',
     question: 'Each device gets this command.',
     result: 'took the command',
+    // Offline devices make many consecutive failures normal, so they must not stop the action.
     givesUp: false,
     fields: <AnyCommandFields product={product} />,
     prepare: (values) => {

@@ -74,8 +74,9 @@ function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () 
 }
 
 /**
- * Yields the raw readings in batches, for the chart request `wish`. It first reads the device time ranges that only a
- * stream has recorded (`streamed`), and then pages through the history for the devices in `recorded`.
+ * Yields the raw readings in batches. `wish` is the request for which the charts were loaded. Readings have two
+ * sources. `streamed` lists the devices and time ranges that only an event stream has recorded, and is read first.
+ * `recorded` lists the devices that the history, the dedicated store of readings, has.
  */
 async function* readPoints({ wish, recorded, streamed }: ShownHistory): AsyncGenerator<readonly HistoryPoint[]> {
   const { from, to, properties } = wish;
@@ -83,6 +84,7 @@ async function* readPoints({ wish, recorded, streamed }: ShownHistory): AsyncGen
     const { points } = await get(address('devices/history', part));
     yield points.map((report) => reportToPoint(part.device, report, properties));
   }
+  // The empty cursor requests the first page, and `undefined` means that there is no further page.
   let after = recorded.length === 0 ? undefined : '';
   while (after !== undefined) {
     const page = await get(

@@ -85,6 +85,8 @@ export function HistoryCharts({
   children?: ComponentChildren;
 }): VNode {
   const request = { ...readHistoryRequest(devices), first: listAlarmed(alarms) };
+  // A range with a fixed end is never refreshed (0). One that ends now is refreshed every 5 s if it is at most an hour
+  // long, and otherwise every minute.
   const everyMs = request.to !== '' ? 0 : (findLengthMs(request.from) ?? Infinity) <= 3_600_000 ? 5000 : 60_000;
   const loaded = useLoad(JSON.stringify(request), () => loadHistory(request), everyMs);
   const products = useApi(address('products'), 60_000).data ?? noProducts;
@@ -147,6 +149,7 @@ function ChartOptions({
 }): VNode {
   const { properties, devices } = wish;
   const titleOf = (property: string): string => {
+    // `known` lists all properties that have values in the range, each with a device that reports it.
     const device = shown?.known.find((one) => one.property === property)?.device ?? devices[0] ?? '';
     return describeProperty(products, { device, property }).title;
   };
@@ -238,6 +241,8 @@ function Charts({
   alarms: readonly Alarm[];
   products: readonly ProductModel[];
 }): VNode {
+  // `wish` is the request for this data, `every` the period, and `known` all properties with values. `isUnrecorded`
+  // means that neither a history nor an event stream stores the reports of these devices.
   const { wish, span, every, series, known, notes, hasHistory, isUnrecorded } = shown;
   const charts = useMemo(() => putFirst(seriesToCharts(series, products, wish), wish.first), [shown, products]);
   const aggregate = aggregates.find(([name]) => name === wish.aggregate)?.[1];

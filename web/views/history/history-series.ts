@@ -88,6 +88,7 @@ export function resultToSeries(
       const value = findNumber(values[aggregate]?.[at]);
       return value === undefined ? [] : [[ms, value] as const];
     });
+    // The query groups by device, so `group` is a device name.
     return points.length === 0 ? [] : [{ device: group, property, aggregate, points }];
   });
 }
@@ -147,8 +148,8 @@ export function describeProperty(
     fields: products.find(({ name }) => name === productOf(device))?.properties ?? {},
   };
   const titles: string[] = [];
-  // The history limits the length of a path, but a name from a stream can have any length. Do not split a very long
-  // one.
+  // Splits the path at its unescaped dots. The history limits the length of a path, but a name from a stream can have
+  // any length, so a very long one is not split.
   for (const part of property.length > 1000 ? [property] : (property.match(/(?:\\.|[^.\\])+/gs) ?? [property])) {
     const name = part.replaceAll(/\\(.)/gs, '$1');
     const fields: Readonly<Record<string, ValueModel>> = model?.fields ?? {};

@@ -77,6 +77,8 @@ export async function loadHistory(request: HistoryRequest): Promise<ShownHistory
   const nowMs = Date.now();
   const span = findSpan(request, nowMs) ?? { fromMs: nowMs, toMs: nowMs };
   const withHistory = devices.filter((device) => findHistory(histories, device) !== undefined);
+  // How long the histories retain raw readings. For older times they only have hourly summaries, which limits the
+  // period.
   const keepMs = Math.min(...withHistory.map((device) => findHistory(histories, device)?.keepMs ?? Infinity));
   const every = request.every || choosePeriod(span, nowMs - keepMs);
   // Query the range as a single period first, to discover the properties. Fetching every period of every property could
@@ -98,6 +100,7 @@ export async function loadHistory(request: HistoryRequest): Promise<ShownHistory
     .filter((path) => request.properties.length === 0 || isSelected(path, request.properties))
     .slice(0, chartsMax);
   const property = drawn.filter((path) => stored.some((one) => one.property === path));
+  // Only the calendar periods `day`, `week` and `month` depend on the time zone.
   const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;
   const query = { device: recorded, property, from, to, every, zone, aggregate: [aggregate] };
   const result = property.length === 0 ? undefined : await get(address('readings/query', query));
@@ -128,6 +131,7 @@ async function readStream(range: StreamPart, period: string, fromMs: number | un
   try {
     const part = fromMs === undefined ? range : await findOlderPart(range, fromMs, periodMs);
     if (part === undefined) return { part: range, series: [] };
+    // The response has a `hint` if no stream records the device.
     const { points, hint } = await get(address('devices/history', { ...part, every: `${periodMs}ms` }));
     return {
       part,

@@ -60,8 +60,10 @@ export function moveRange(range: TimeRange, move: Move, nowMs: number): TimeRang
     (ms, end) => ms + (moves[move][end] ?? 0) * (span.toMs - span.fromMs),
   );
   const moved = { fromMs: fromMs ?? 0, toMs: toMs ?? 0 };
+  // A range that ends in the past stays absolute, except that zooming into a range that ends now keeps that end.
   if (moved.toMs < nowMs && !(move === 'in' && range.to === '')) return spanToRange(moved);
   const lengthMs = Math.round(Math.min(nowMs, Math.max(spanMsMin, moved.toMs - moved.fromMs)) / 1000) * 1000;
+  // Uses the largest unit that divides the length, but writes one day as `24h`.
   const [unit, unitMs] = Object.entries(unitsMs).findLast(
     ([name, ms]) => lengthMs % ms === 0 && (name !== 'd' || lengthMs > ms),
   ) ?? ['s', 1000];

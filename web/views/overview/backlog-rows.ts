@@ -49,6 +49,7 @@ export function listBacklogs(
   });
   const others = lags.flatMap(({ kind, name, waiting, oldestMs }): Backlog[] => {
     if (kind === 'consumer' || (kind === 'bridge' && bridges.some((one) => one.name === name))) return [];
+    // A bridge that has a lag but no status is shown as `away`, the state of a queue that nothing sends from.
     return [{ kind: titles[kind], name, waiting, oldestMs, state: kind === 'bridge' ? 'away' : stateOf(oldestMs) }];
   });
   // The queue of a bridge is also a stream. Skip it, because the bridge already has a row.
@@ -72,6 +73,7 @@ function streamToBacklogs({ name: stream, consumers = [], upstream = [], stopped
       .map(({ name, pending: waiting, oldestMs }): Backlog => {
         return { kind: 'Consumer', name: `${name} of ${stream}`, stream, waiting, oldestMs, state: stateOf(oldestMs) };
       }),
+    // `upstream` lists the transfers from this edge to its hub. `unknownSinceMs` is set while the hub is unreachable.
     ...upstream.map(({ waiting, oldestMs, stopped, unknownSinceMs }): Backlog => {
       const ifRunning = unknownSinceMs === undefined ? stateOf(oldestMs) : 'away';
       const state = stopped === undefined ? ifRunning : 'stopped';

@@ -53,6 +53,7 @@ function Steps({ session, counts, hide }: FirstStepsProps & { hide: () => void }
     canRead(session, 'devices', 'history') && address('readings/histories'),
     (all) => all[0]?.name,
   );
+  // Devices in the state `unknown` have been added, but have never connected.
   const seen = counts && counts.online + counts.offline + counts.silent;
   const has = {
     product: product.isFilled,

@@ -27,6 +27,7 @@ const tableRows = 12;
  */
 export function LastDay({ series }: { series: readonly Series[] }): VNode {
   const loaded = useApi(address('fleet/day'), 30_000);
+  // `columns` has the recorded values of each figure, and `endMs` is the time of the last one.
   const { columns = {}, endMs = 0 } = loaded.data ?? {};
   const minutes = countMinutes(columns);
   // Default to the shortest range that has all data. A short recording would be a thin stripe on a 24-hour axis.
@@ -127,6 +128,7 @@ function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode 
   );
 }
 
+/** Builds the SVG paths of a chart, in a view box with one unit per minute and a height of 100. */
 function toShapes(line: DayLine, top: number): Readonly<Record<'gap' | 'area' | 'line', string>> {
   const shapes = { gap: '', area: '', line: '' };
   const toY = (minuteIndex: number): string => (100 - (100 * (line[minuteIndex] ?? 0)) / top).toFixed(1);

@@ -22,6 +22,7 @@ export interface Step {
 export function listSteps(session: SessionInfo, has: Progress, product?: string): readonly Step[] {
   const { manage, modules, tenant, hasAllDevices } = session;
   if (!manage.includes('devices') || (tenant === undefined && !hasAllDevices)) return [];
+  // Rules are stored as resources, so creating one requires the module `resources`.
   const offer = (area: 'resources' | 'devices' | 'rules', label: string, href: string): Step['action'] =>
     manage.includes(area) && modules.includes(area === 'rules' ? 'resources' : area) ? { label, href } : undefined;
   const isOperator = tenant === undefined;

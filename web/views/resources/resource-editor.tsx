@@ -112,6 +112,7 @@ function useIds(filter: string, isNeeded: boolean): readonly string[] {
   return data?.rows.map(({ id }) => id) ?? [];
 }
 
+/** Returns the schema of a kind, with the existing roles, products and tenants as suggestions. */
 function useSchema(kind: string, value: unknown, session: SessionInfo): FormSchema | undefined {
   const declared = useKindSchema(kind);
   const isTenant = session.tenant !== undefined;
@@ -209,7 +210,9 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
       setRefusal(messageOf(error));
     }
   };
+  // Keeps the spelling of numbers such as `2.10`, for fields that are strings.
   const typed = useMemo(() => readTypedYaml(text), [text]);
+  // `Show` without data renders the loading indicator.
   if (isLoading) return <Show of={{}}>{() => undefined}</Show>;
   if ('error' in read) {
     return <Notice tone="info" text={`The form shows one document without mistakes. ${read.error}`} />;
@@ -218,6 +221,8 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
     return <p class="empty">This kind has no form, because the console does not know its fields. Write its text.</p>;
   }
   const order = listFields(schema, read.value).map(([name]) => name);
+  // A new top-level field is inserted before the fields that follow it in the form, so that the YAML keeps the form's
+  // order.
   const findLater = (path: Path): readonly string[] =>
     path.length === 1 ? order.slice(order.indexOf(String(path[0])) + 1) : [];
   return (

@@ -47,6 +47,7 @@ function NewResource({ session }: { session: SessionInfo }): VNode {
   const declared = useDeclaredKinds();
   const [kind, tenant] = [parameter('new'), parameter('tenant')];
   if (!session.manage.includes('resources')) return <NextStep text="Your roles do not allow you to make resources." />;
+  // `Show` without data renders the loading indicator.
   if (declared === undefined) return <Show of={{}}>{() => undefined}</Show>;
   const kinds = sortKinds(session.tenant === undefined ? declared.kinds : declared.tenantKinds);
   if (kinds.includes(kind) || (kind === 'other' && session.tenant === undefined)) {
@@ -109,6 +110,10 @@ function StoredResource({ id, session }: { id: string; session: SessionInfo }): 
   );
 }
 
+/**
+ * Confirms an applied change, with a link to the next step if the user has permission for it. Adding a device needs
+ * `manage`, and the other pages need `view`. The History page belongs to the area `devices`.
+ */
 function Applied({ id, kind, session }: { id: string; kind: string; session: SessionInfo }): VNode {
   const [label, view] = describeKind(kind).next ?? [];
   const query = kind === 'product' ? { product: id.slice(kind.length + 1), new: 1 } : {};
@@ -125,6 +130,7 @@ function Applied({ id, kind, session }: { id: string; kind: string; session: Ses
 
 /** Shows the errors that nodes report for a resource. A valid document can still fail to start. */
 function NodeErrors({ id }: { id: string }): VNode {
+  // With a `revision`, the nodes list only the resources that are not ready. With 0, none waits for a newer revision.
   const reports = useApi(address('resources/status', { revision: 0 })).data ?? [];
   const lines = reports.flatMap(({ node, resources }) =>
     resources.flatMap((one) => (one.id === id && one.reason !== undefined ? [`On ${node}: ${one.reason}`] : [])),

@@ -72,10 +72,12 @@ export function formToDocument(form: RolloutForm): { readonly name: string; read
     ['kind', 'rollout'],
     ['name', quote(name)],
     ...textFields.map((field) => [field, read(field) && quote(read(field))]),
+    // The time zone only applies to `hours`, the daily period in which updates may start.
     ['timeZone', read('hours') && read('timeZone') && quote(read('timeZone'))],
     ['labels', labels.length === 0 ? '' : `{ ${labels.join(', ')} }`],
     ['devices', listOf(readIds(form))],
     ['waves', listOf(splitList(form['waves']))],
+    // The maximum number of devices that update concurrently.
     ['atOnce', read('atOnce') && String(Number(read('atOnce')))],
   ];
   return { name, text: values.flatMap(([field, value]) => (value === '' ? [] : `${field}: ${value}\n`)).join('') };

@@ -3,6 +3,10 @@ import type { VNode } from 'preact';
 import type { RolloutDeviceState, RolloutState, RolloutStatus } from '../../../src/features/rollouts/api.js';
 import { numberToText } from '../../data/format.js';
 
+/**
+ * The badge colour of each state. A rollout is `halted` after too many failures. A device is `ordered` once it was told
+ * to update, and `absent` if it is offline before that.
+ */
 const tones: Readonly<Record<RolloutState | RolloutDeviceState, string>> = {
   running: 'info',
   paused: 'warn',

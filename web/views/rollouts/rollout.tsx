@@ -125,6 +125,8 @@ function Controls({ status: { name, state, devices }, session }: RolloutProps): 
 }
 
 function Waves({ status }: { status: RolloutStatus }): VNode {
+  // `wave` is the number of the current wave, starting at 1, and `waves` is their count. `byWave` has the size and the
+  // number of sent orders of each.
   const { byWave, wave, waves, state } = status;
   const stateOf = (number: number): VNode | string => {
     if (number === wave && state !== 'done') return <StateBadge of={state} />;

@@ -36,6 +36,7 @@ export class Sha256 {
 
   /** Returns the digest in hexadecimal. Call it only once. */
   finish(): string {
+    // The padding is the byte 0x80, zeros, and the 8-byte bit length, and ends at a multiple of 64 bytes.
     const padding = new Uint8Array(((119 - this.#rest.length) % 64) + 9);
     padding[0] = 0x80;
     new DataView(padding.buffer).setBigUint64(padding.length - 8, BigInt(this.#length) * 8n);

@@ -50,6 +50,7 @@ export function CommandForm({ of }: ActionProps): VNode {
   const [product, name, input] = [of.field('product'), of.field('name'), of.field('input')];
   const commands = commandsOf(products.find((one) => one.name === product.text));
   const model = commands.find((one) => one.name === name.text)?.input;
+  // Shows one input for each declared field, unless the rule already gives the input as a single expression.
   const fields = input.isMap || !input.isGiven ? model?.fields : undefined;
   const choose = (one: string): void => {
     name.set(one);
@@ -102,6 +103,9 @@ export function CommandForm({ of }: ActionProps): VNode {
   );
 }
 
+/**
+ * Lists a product's commands. If it has writable properties, the built-in command `write`, which sets them, is added.
+ */
 function commandsOf(
   product: ProductModel | undefined,
 ): { name: string; title: string; input?: ValueModel | undefined }[] {
@@ -137,6 +141,7 @@ function chooseChannel(of: YamlCursor, channel: string): void {
 
 /** Form of the `notify` action. */
 export function NotifyForm({ of }: ActionProps): VNode {
+  // `offers.action` lists the values that an action's expressions can read.
   const { offers, receivers } = useComposer();
   const [receiver, mail, webhook, text] = [
     of.field('receiver'),

@@ -46,6 +46,7 @@ const describeFields =
       .filter(Boolean)
       .join(' · ');
 
+/** Whether the rule's topic patterns capture `{device}`, so that an action can refer to it. */
 const hasDevice = (rule: YamlCursor): boolean => capturesOf(eventPatternsOf(rule)).includes('device');
 
 /** Actions that are also allowed at the top level of a rule, where they run in parallel. */
@@ -102,6 +103,7 @@ export const topLevelKinds: readonly ActionKind[] = [
     Form: SetForm,
     create: ({ rule }) => ({
       map: '',
+      // A rule with `total`, which aggregates over many devices, provides its own `key`.
       key: rule.field('total').isGiven ? 'key' : (defaultKeyOf(rule.field('from').value) ?? 'topic'),
     }),
     describe: describeFields('map', 'key'),

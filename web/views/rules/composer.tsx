@@ -29,6 +29,7 @@ interface ComposerProps {
   readonly session: SessionInfo;
 }
 
+/** The fields of a rule that some card edits. All others are shown read-only. */
 const shownFields = [
   ...sourceFields,
   ...stageKinds.flatMap(({ fields }) => fields),
@@ -50,6 +51,7 @@ const aboutSecrets =
 export function Composer({ text, onInput, running, isNew, faults, session }: ComposerProps): VNode {
   const box = useRef<HTMLDivElement>(null);
   const [open, setOpen] = useState(isNew ? 'source' : '');
+  // The last announcement for screen readers, and the `data-focus` of the element to focus with it.
   const [notice, setNotice] = useState({ text: '', focus: '' });
   const { change, error } = useChange(text, onInput);
   const read = useMemo(() => readTypedYaml(text), [text]);
@@ -61,6 +63,7 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
     const why = 'error' in read ? read.error : 'The text is not a map of fields.';
     return <Notice tone="warn" text={`The steps show when the text is one rule. ${why}`} />;
   }
+  // Returns the values that expressions can read at one position of the rule, for use as suggestions.
   const offersOf = (phase: keyof ComposerState['offers']) => findOffers(rule, names.products, phase);
   const composer: ComposerState = {
     ...names,

@@ -44,6 +44,8 @@ interface ConditionProps {
 /** Returns the initial comparison of a new condition. */
 export function firstClause({ list, base, hasModel }: Offers): Clause {
   const [first] = list;
+  // `base` is the prefix of the event's properties. Without a product model, a free-text value is no useful default, so
+  // the user types a property name after `base` instead.
   const isUseful = first !== undefined && (hasModel || first.model?.type !== 'text' || first.model.oneOf !== undefined);
   return isUseful ? createClause(first.expression, first.model) : createClause(base, undefined);
 }
@@ -141,6 +143,7 @@ function ClauseInputs({
   const model = modelOf(field);
   // `has` accepts only a field in dot notation.
   const fitting = new Set(comparisonsOf(model).filter((one) => one !== 'has' || /\.\w*$/.test(field)));
+  // Keeps the comparison and its value if the new property has the same type, and otherwise resets them.
   const choose = (name: string): void => {
     const [old, next] = [model, modelOf(name)].map((one) => JSON.stringify([one?.type, one?.oneOf]));
     onInput(old === next ? { ...clause, field: name } : createClause(name, modelOf(name)));

@@ -36,6 +36,10 @@ export interface Condition {
   readonly clauses: readonly Clause[];
 }
 
+/**
+ * Regular expression fragments. They also accept half-typed input, such as `-` or `1e`, so that a row survives while
+ * the user types.
+ */
 const quoted = String.raw`"(?:[^"\\\p{Cc}]|\\["\\nrt])*"`;
 const numeric = String.raw`(?:-?[\d.]+(?:e-?\d*)?|-)`;
 const literal = String.raw`${quoted}|'[^'\\]*'|${numeric}|true|false|null`;
@@ -83,6 +87,7 @@ function skipChecks(text: string): string {
   for (let found = check.exec(rest); found !== null; found = check.exec(rest)) {
     rest = rest.slice(found[0].length);
     const { field: name = '', comparison } = matchClause(rest)?.groups ?? {};
+    // Only skip checks that are exactly those which would be generated for this comparison.
     if (comparison !== 'has' && [...presenceChecksOf(name), rest].join(' && ') === text) return rest;
   }
   return text;
@@ -104,6 +109,7 @@ export function findCondition(expression: string): Condition | undefined {
     clauses.push({
       field: name,
       comparison,
+      // A bare field means `== true`, and a negated one `== false`.
       literal: not === undefined ? (match.groups['literal'] ?? '') : String(not === ''),
     });
     rest = rest.slice(match[0].length);
@@ -128,6 +134,7 @@ export function conditionToText({ join, clauses }: Condition, hasChecks = false)
 
 function clauseToText({ field: name, comparison, literal: value }: Clause): string {
   if (comparison === 'has') return `has(${name})`;
+  // A comparison that is a word, such as `contains`, is written as a method call.
   return /^\w/.test(comparison) ? `${name}.${comparison}(${value})` : `${name} ${comparison} ${value}`.trimEnd();
 }
 

@@ -85,11 +85,13 @@ function resultToRun({ run, faults }: PastResult): PastRun {
   throw new Error(['The rule has mistakes.', ...lines].join('\n'));
 }
 
+/** A node ends a run early if it exceeds its limits. `reachedMs` is how far in the history it got. */
 function describeCut({ reachedMs, toMs }: PastRun): string {
   return reachedMs < toMs ? `The run was cut at ${timeToText(reachedMs)}, and has nothing after that.` : '';
 }
 
 function Summary({ run }: { run: PastRun }): VNode {
+  // `edited` and `stored` are the results of the two versions of the rule.
   const { events, counts, points, edited, stored, notes } = run;
   const compared = (['added', 'removed', 'changed', 'same'] as const).map(
     (difference) => `${numberToText(counts[difference])} ${difference}`,

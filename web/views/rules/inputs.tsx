@@ -102,6 +102,7 @@ type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
  * the user retypes it.
  */
 export function TextField({ of, isKept = false, isNumber = false, ...props }: TextProps): VNode {
+  // `isPlain` is false for a map or a list, which a text input cannot edit.
   if (!of.isPlain) return <ReadOnlyField label={props.label} of={of} />;
   return (
     <Input

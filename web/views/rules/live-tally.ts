@@ -24,11 +24,13 @@ export interface LiveTally {
  */
 export function useLiveTally(name: string, version: string): LiveTally {
   const [live, setLive] = useState<LiveTally>({ tally: new Map() });
+  // Incremented to rerun the effect, which reconnects.
   const [attempt, setAttempt] = useState(0);
   const isOn = useVisible() && name !== '';
   useEffect(() => {
     if (!isOn) return undefined;
     const abort = new AbortController();
+    // Activity is collected here and applied four times per second, to limit the number of renders.
     const fresh: RuleActivity[] = [];
     const timer = setInterval(() => {
       const added = fresh.splice(0);

@@ -105,6 +105,9 @@ function FromStream({ setLines }: { setLines: (lines: string) => void }): VNode 
   );
 }
 
+/**
+ * `isCut` means that the node has truncated the activity, and `isOld` that the rule's text has changed since the run.
+ */
 function Result({ result: { activity, isCut, rules }, isOld }: { result: TrialResult; isOld: boolean }): VNode {
   const count = (name: string): number => sumOf(rules, ({ counters }) => counters[name]);
   const rows = activity.flatMap(toRows);
@@ -128,6 +131,7 @@ function Result({ result: { activity, isCut, rules }, isOld }: { result: TrialRe
   );
 }
 
+/** Converts one activity to a table row. Steps that succeeded get none. */
 function toRows(
   one: RuleActivity,
 ): readonly { atMs: number; what: string; where: string; value: unknown; why?: string | undefined }[] {

@@ -141,6 +141,7 @@ function placeErrors(text: string, errors: RuleCheck['faults']): Checked {
   const rule = new YamlCursor(read.value, () => undefined);
   const first = errors.slice(0, 20).map(({ line, column, expected, found }) => {
     const path = pathInYaml(text, line, column);
+    // For an incomplete condition, a prompt such as "Add a comparison." replaces the parser's message.
     const missing = findMissingPrompt(rule, path);
     return { path, missing, text: missing ?? `Expected ${expected}, found ${found}.` };
   });

@@ -60,6 +60,7 @@ export function findMissingPrompt(rule: YamlCursor, path: Path): string | undefi
   return clauses?.every(isComplete) === false ? 'Type the value to compare with.' : undefined;
 }
 
+/** A field that ends with a dot still lacks its property name, and the literal `-` is a half-typed number. */
 function isComplete({ field, comparison, literal }: Clause): boolean {
   return !field.endsWith('.') && (comparison === 'has' || !['', '-'].includes(literal));
 }
@@ -108,10 +109,12 @@ function findRest(where: string, guard: string): string | undefined {
   return isInBrackets(rest) ? rest.slice(1, -1) : undefined;
 }
 
+/** True if the expression may have an operator that binds more loosely than `&&`, which is `||` or `?:`. */
 function needsBrackets(expression: string): boolean {
   return /\|\||\?/.test(expression);
 }
 
+/** True if one pair of parentheses encloses the whole expression, unlike in `(a) || (b)`. */
 function isInBrackets(expression: string): boolean {
   if (!expression.startsWith('(') || !expression.endsWith(')')) return false;
   let depth = 0;

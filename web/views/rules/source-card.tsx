@@ -50,6 +50,8 @@ function SourceForm(): VNode {
   const setSource = (parts: Partial<DeviceSource>): void => {
     const pattern = sourceToPattern({ kind: 'message/property/report', product: '', event: '', ...found, ...parts });
     from.set(pattern);
+    // If `each` was the default for the old pattern, it follows the new one. The cursors still return the values from
+    // before this edit.
     if (each.isGiven && each.value === defaultKeyOf(from.value)) each.set(defaultKeyOf(pattern));
   };
   const choose = (kind: string): void => {
@@ -58,6 +60,7 @@ function SourceForm(): VNode {
     if (kind === 'at') for (const name of ['from', 'each', 'time', 'late']) rule.field(name).set(undefined);
     else if (kind === 'topic') from.set(from.value ?? '');
     else setSource({ kind });
+    // When a schedule is removed, its time zone goes too, unless a window still uses it.
     if (at.isGiven && !rule.field('window').isGiven) rule.field('timeZone').set(undefined);
   };
   return (

@@ -29,6 +29,8 @@ export interface DeviceSource {
 
 /** Parses a topic pattern. Returns `undefined` if it is not one that `sourceToPattern` produces. */
 export function findDeviceSource(from: unknown): DeviceSource | undefined {
+  // Matches `/device/PRODUCT/{device}/KIND`. The groups are a literal product name, the kind `message/event` with a
+  // literal event name, and any other kind.
   const form =
     /^\/device\/(?:\{product\}|([^/*{,+#]+))\/\{device\}\/(?:(message\/event)\/(?:\{event\}|([^/*{,+#]+))|(.+))$/;
   const [, product = '', ofEvent, event = '', other] = (typeof from === 'string' && form.exec(from)) || [];
@@ -120,6 +122,10 @@ function findTotalFields(total: YamlCursor): { base: string; own: Offer[] } {
   return { base: 'value.properties', own: fieldsToOffers('value.properties', '', Object.fromEntries(models)) };
 }
 
+/**
+ * Returns the expression under which an event has its fields (`base`), and an offer for each field that the product's
+ * model declares (`own`). A model is only used if the rule has a single pattern.
+ */
 function findEventFields(from: YamlCursor, products: readonly ProductModel[]): { base: string; own: Offer[] } {
   const [first = '', ...others] = from.items.map((item) => item.text);
   const [, product = '', end = ''] = /^\/device\/([^/]+)\/[^/]+\/message\/(.*)/.exec(first) ?? [];

@@ -156,6 +156,7 @@ export function StageItem({ kind }: { kind: StageKind }): VNode | null {
   };
   const isShown = id === 'where' ? hasOwnCondition(rule) : fields.some(({ isGiven }) => isGiven);
   if (open !== id && !isShown) {
+    // A rule with a schedule (`at`) has no incoming events, so it is not offered a window or an alarm.
     return kind.create === undefined || (kind.hasState && rule.field('at').isGiven) ? null : (
       <li class="missing">
         <button class="add" data-focus={id} onClick={add}>

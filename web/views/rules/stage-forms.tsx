@@ -121,6 +121,10 @@ const functions: readonly Choice[] = Object.entries({
   count: 'How often it is true',
 });
 
+/**
+ * Edits one aggregate, which is written as `{ FUNCTION: EXPRESSION }` or as the plain word `count`. The select calls
+ * the latter `events`, to distinguish it from the function `count`.
+ */
 function AggregateInputs({ of }: { of: YamlCursor }): VNode {
   const { list, hasModel } = useComposer().offers.event;
   const kind = of.names[0] ?? 'events';
@@ -166,6 +170,7 @@ export function AlarmForm(): VNode {
     };
     for (const [name, value] of Object.entries(fields)) alarm.field(name).set(value);
   };
+  // A duration without a `hint` is required, and so stays in the YAML when it is empty.
   const time = (label: string, name: string, hint?: string): VNode => (
     <TextField
       key={name}

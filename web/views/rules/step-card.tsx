@@ -44,6 +44,7 @@ export function StepCard({
 }: StepCardProps): VNode {
   const { open, setOpen, faults } = useComposer();
   const isOpen = open === id;
+  // An error belongs to this card if its path is inside one of `fields`, but not inside a nested step.
   const own = faults.filter(({ path }) =>
     fields.some(
       (field) =>

@@ -38,8 +38,8 @@ export function StepList({ id, of, label, add, isOffered = true }: StepListProps
   const move = (from: number, to: number, button: string): void => {
     if (to < 0 || to >= items.length || to === from) return;
     of.move(from, to);
-    // An escalation is a step that runs when an alarm is still unacknowledged `after` some time. These times must
-    // increase, so they stay in place while the steps move.
+    // The list `escalate` has the steps that run while an alarm stays unacknowledged, each with its delay in the field
+    // `after`. The delays must increase, so they stay in place while the steps move.
     for (const [index, item] of id === 'escalate' ? items.entries() : []) {
       of.entry(index).field('after').set(item.field('after').value);
     }
@@ -52,6 +52,7 @@ export function StepList({ id, of, label, add, isOffered = true }: StepListProps
     announce('The step is removed.', `${id} add`);
   };
   const append = ({ name, title, create }: ActionKind): void => {
+    // New escalations are 15 minutes apart.
     of.append({ ...(id === 'escalate' && { after: `${15 * (items.length + 1)}m` }), [name]: create(composer) });
     setOpen(idOf(items.length));
     announce(`${title} is added.`, idOf(items.length));
@@ -137,6 +138,7 @@ function Palette({ id, label, onChoose }: { id: string; label: string; onChoose:
   );
 }
 
+/** The fields that any step can have besides its action. */
 const stepFields = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailure', 'optional', 'after'];
 
 interface ListedProps {

@@ -11,6 +11,7 @@ import type { YamlCursor } from './yaml-cursor.js';
  * alarm is rewritten to compare that. Otherwise the window computes `defaultAggregate`, given as `[name, definition]`.
  */
 export function addWindow(rule: YamlCursor, defaultAggregate: readonly [string, unknown]): void {
+  // Finds a comparison of an event's property with a limit. `presenceChecksOf` is empty for any other field.
   const limited = findCondition(rule.field('alarm').field('raise').text)?.clauses.find(
     ({ field, comparison }) => /^[<>]/.test(comparison) && presenceChecksOf(field).length > 0,
   );

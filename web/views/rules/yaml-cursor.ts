@@ -49,10 +49,12 @@ export class YamlCursor {
     return /"!hidden(?: secret)?"/.test(JSON.stringify(this.value ?? null));
   }
 
+  /** The value formatted on one line, or an empty string if it is absent. */
   get text(): string {
     return valueToLine(this.value);
   }
 
+  /** The keys of a map, or none for any other value. */
   get names(): string[] {
     return this.isMap ? Object.keys(this.value ?? {}) : [];
   }

@@ -123,6 +123,10 @@ function round(value: number): number {
   return Number(Math.abs(value) < 1 ? value.toPrecision(3) : value.toFixed(2));
 }
 
+/**
+ * Loads the totals of one source. A query without a period (`every`) returns one value for the whole range, for the
+ * table. A query with one returns the points of a chart. Warnings are added to `notes`.
+ */
 async function readSource(
   { title, device, devices }: Source,
   { from, to, periods, kind: requestedKind }: TotalsRequest & { readonly periods: Readonly<Record<ChartKind, string>> },
@@ -150,6 +154,7 @@ async function readSource(
     // For a single device, draw only the mean, without minimum and maximum.
     const lines = kind === 'mean' && 'product' in devices ? spread : [kind];
     const every = periods[kind];
+    // Only calendar periods such as `day` depend on the time zone.
     const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;
     if (drawn.length > 0) parts.push(...(await query(lines, { property: drawn, every, zone })));
   }

@@ -61,6 +61,7 @@ export function Site({ by, site, session }: SiteProps): VNode {
           const devices = labelled.filter(isOwn);
           if (devices.length === 0) return <NextStep text="No device that you may see has this label." />;
           const names = new Set(devices.map(({ device }) => device));
+          // The device name under which a rule may publish this site's totals.
           const totalDevice = toTotalDevice(by, site);
           return (
             <>

@@ -14,14 +14,18 @@ interface KnownRecord {
    * - `free`: may have been deleted, and may reappear with the rest of its file.
    */
   state: 'open' | 'refused' | 'kept' | 'safe' | 'gone' | 'free';
+  /** The time of the record's first acknowledgement, or 0 before it. */
   storedMs: number;
 }
 
 /** The result of reading a log from beginning to end. */
 export interface LogScan {
+  /** The sequence of the oldest record that the log retains. */
   readonly first: number;
+  /** The sequence that the next appended record will get. */
   readonly next: number;
   readonly records: readonly SeenRecord[];
+  /** Ranges of sequences that the log reported as lost, from `first` up to but excluding `next`. */
   readonly gaps: readonly { readonly first: number; readonly next: number }[];
   /** The sequence from which the log's tail was truncated, if it was. */
   readonly lostFrom: number | undefined;
@@ -30,6 +34,7 @@ export interface LogScan {
 /** A record as a reader received it. */
 export interface SeenRecord {
   readonly sequence: number;
+  /** The generation of the log in which the record was written. */
   readonly life: number;
   readonly number: number;
 }
@@ -60,6 +65,7 @@ export class LogChecker {
   readonly #records: KnownRecord[] = [];
   /** The number of the record that any reader has ever seen at each generation and sequence. */
   readonly #identities = new Map<string, number>();
+  /** The violations found so far, at most 20. */
   readonly faults: string[] = [];
 
   constructor(name: string, rules: CheckerRules) {
@@ -108,8 +114,8 @@ export class LogChecker {
   }
 
   /**
-   * Records a power failure, which may lose unsynced records. Records stored before `safeBeforeMs` must have been
-   * synced.
+   * Records a power failure, which may lose unsynced records. A log that syncs at intervals must already have synced
+   * the records acknowledged before `safeBeforeMs`, so those must still survive.
    */
   powerFailed(safeBeforeMs: number): void {
     for (const record of this.#records) {
@@ -158,6 +164,10 @@ export class LogChecker {
     else if (record.state !== 'safe') record.state = 'kept';
   }
 
+  /**
+   * Handles a record that the scan did not find. An acknowledged record may only be missing in a run that corrupts
+   * data, and only if the log reported the loss.
+   */
   #markMissing(record: KnownRecord, scan: LogScan): void {
     const { sequence, state } = record;
     if (state === 'kept' || state === 'safe') {

@@ -50,7 +50,12 @@ export class LogRun {
   readonly #faultMode: FaultMode;
   readonly #logs: readonly RunLog[];
   readonly #stateChecker = new StateChecker();
+  /** Violations that the run itself found, in addition to those of the checkers. */
   readonly #faults: string[] = [];
+  /**
+   * Statistics for the outcome. `openingsEnded` counts processes killed while opening, `cuts` logs found with a
+   * truncated tail, and `flips` flipped bits.
+   */
   readonly #counts = {
     records: 0,
     removed: 0,
@@ -108,6 +113,7 @@ export class LogRun {
   /** Runs one process, from opening the data directory until it ends. */
   async #runProcess(): Promise<void> {
     this.#setFaults(false);
+    // Kills one or two processes while they open, in a third of the cases.
     for (let failures = this.#random.below(6); failures > 3; failures -= 1) await this.#failToOpen();
     const directory = await this.#settle('opening', this.#open());
     if (directory === undefined) return;
@@ -163,6 +169,7 @@ export class LogRun {
     for (const one of this.#logs) {
       one.log = await directory.logs.open(one.name, one.options);
       one.isCleaning = false;
+      // A hold stops retention from deleting records, here all from sequence 1 on.
       if (one.options.retention !== undefined) one.log.hold(1);
       one.checker.opened(await this.#scan(one.log), one.options.durability ?? 'synced');
     }
@@ -234,6 +241,7 @@ export class LogRun {
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
     }
+    // If a new process has started in the meantime, the flag belongs to that process.
     if (processNumber === this.#processNumber) one.isCleaning = false;
   }
 
@@ -281,6 +289,7 @@ export class LogRun {
     }
   }
 
+  /** Ends the process at random: by a clean close (1 in 5), a kill (1 in 5) or a power failure. */
   async #end(directory: DataDirectory): Promise<void> {
     const way = this.#random.below(5);
     if (way === 0) {
@@ -294,9 +303,9 @@ export class LogRun {
   }
 
   /**
-   * Returns the time before which a log with interval syncs must have synced its records. It may lose those since the
-   * last sync, which itself takes time. A process that has ended no longer syncs; the next one does when it opens the
-   * log.
+   * Returns a time such that all records acknowledged before it must survive a power failure, because a periodic sync
+   * has covered them. It lies one sync interval, plus a margin for disk latency, before the process ended. Returns 0,
+   * which promises nothing, for a log without periodic syncs and under disk faults.
    */
   #safeBeforeMs({ durability, syncIntervalMs = 1000 }: LogOptions): number {
     if (durability !== 'interval' || this.#faultMode !== 'crashes') return 0;
@@ -323,6 +332,10 @@ export class LogRun {
     faults.totalBytes = is('full-disk') ? this.#disk.names.usedBytes + this.#random.below(200_000) : 2 ** 40;
   }
 
+  /**
+   * Advances simulated time until the promise settles. A rejection or a timeout is recorded as a violation, and yields
+   * `undefined`.
+   */
   async #settle<T>(what: string, promise: Promise<T>): Promise<T | undefined> {
     try {
       return await this.#simulator.settle(promise, 60_000);
@@ -364,6 +377,7 @@ function makeValue(number: number, random: Random): Uint8Array {
   return value;
 }
 
+/** Returns the record number in a value from `makeValue`, or `undefined` if the value is corrupt. */
 function readValue(value: Uint8Array): number | undefined {
   if (value.length < 4) return undefined;
   const number = new DataView(value.buffer, value.byteOffset).getUint32(0);

@@ -20,6 +20,7 @@ interface Promised {
  * batches. The prefix must include every batch that was confirmed as stored, and no batch may be applied in part.
  */
 export class StateChecker {
+  /** The violations found so far. */
   readonly faults: string[] = [];
   #batches: (readonly StateChange[])[] = [];
   readonly #promised: Promised = { written: 0, synced: 0 };
@@ -39,6 +40,7 @@ export class StateChecker {
     if (durability === 'synced') this.#promised.synced = Math.max(this.#promised.synced, count);
   }
 
+  /** Records a power failure, after which only the synced batches are guaranteed to exist. */
   powerFailed(): void {
     this.#promised.written = this.#promised.synced;
   }
@@ -77,6 +79,9 @@ export class StateChecker {
   }
 }
 
+/**
+ * Returns all entries as strings that are easy to compare: `table/key` maps to the comma-separated bytes of the value.
+ */
 function contentOf(store: CheckedStore): ReadonlyMap<string, string> {
   const content = new Map<string, string>();
   for (const name of store.tables()) {

@@ -9,6 +9,7 @@ export class ReplicationChecker {
   readonly #promised = new Map<unknown, number | undefined>();
   readonly #handled = new Set<unknown>();
 
+  /** The number of values that the stream must contain. */
   get promised(): number {
     return this.#promised.size;
   }
@@ -38,6 +39,7 @@ export class ReplicationChecker {
       if (found.has(value)) faults.push(`${String(value)} is there twice`);
       if (!this.#handled.has(value)) faults.push(`${String(value)} was never handled`);
       found.set(value, sequence);
+      // `edge` is set on records that the edge forwarded. It appends increasing values, which must stay in order.
       if (edge === undefined || !keepsSequences) continue;
       if (Number(value) < lastOfEdge) faults.push(`${String(value)} of the edge came after ${lastOfEdge}`);
       lastOfEdge = Number(value);

@@ -14,6 +14,9 @@ import { beginGrayFailure, type GrayFailure, grayFailures } from '../../gray-fai
  * Tests that a replicated stream loses no acknowledged record. The nodes and an edge (a remote node that forwards its
  * own stream to the cluster) write to it, and faults are injected while records are in flight. Consecutive seeds cycle
  * through `plans`.
+ *
+ * In the public API, `copies` is the number of replicas, `home` the leader and `copy` a follower. A `strict` stream
+ * refuses appends rather than risk a second leader.
  */
 export const replicationScenario: SimScenario = {
   name: 'copies',
@@ -57,6 +60,7 @@ const plans: readonly Plan[] = [
   { name: 'all changes', nodes: 3, settings: {}, changes: allSettings, keepsSequences: false },
 ];
 const key = 'the secret key of the edge';
+/** Makes the cluster's stream receive the records of the stream `jobs` of every edge. */
 const sources = [{ edge: '*', stream: 'jobs' }];
 /**
  * With `drop-oldest`, a leader whose disk is full may delete acknowledged records while its follower is down. So only
@@ -83,6 +87,7 @@ class ReplicationRun {
   readonly #run: ChaosRun;
   readonly #registry: MemoryRegistry;
   readonly #checker = new ReplicationChecker();
+  /** The stream objects whose consumer has been started. A restarted node has a new object. */
   readonly #consuming = new WeakSet<EventStream>();
   #appended = 0;
   /** Ends the most recent gray failure, which is a slow disk or a flapping network on a node that keeps running. */
@@ -94,6 +99,8 @@ class ReplicationRun {
     this.#run = new ChaosRun(
       seed,
       [...this.#names, 'edge'],
+      // Names of the run's counters. `takenBack` counts discards of unreplicated records, `wrongBits` flipped bits, and
+      // `linkless` nodes whose TCP connections were cut.
       [
         'refused',
         'takeOvers',
@@ -164,6 +171,10 @@ class ReplicationRun {
     return { data: 'data', accounts: { edge: key }, logger, registry: this.#registry, ...nodeDefaults };
   }
 
+  /**
+   * Waits until the stream has all its replicas, takes `count` of them down while records are in flight, and restarts
+   * them.
+   */
   async #lose(count: number): Promise<void> {
     const { cluster, random } = this.#run;
     let replicas: readonly string[] = [];
@@ -182,6 +193,7 @@ class ReplicationRun {
     for (let lost = 0; lost < count; lost += 1) {
       await this.#load();
       const left = replicas.filter((name) => cluster.running.includes(name));
+      // The first replica, normally the leader, is listed twice so that it is picked more often.
       const name = pickRandom(random, [...left.slice(0, 1), ...left]);
       if (count === 1 && random.below(4) === 0) return this.#blockDisk(name);
       if (random.below(4) === 0) await this.#removeFiles(name);
@@ -220,6 +232,7 @@ class ReplicationRun {
   async #removeFiles(name: string): Promise<void> {
     const { cluster, random } = this.#run;
     this.#run.count('removals');
+    // Deletes all files, those of the stream, or those of the state store (`$state`, URL-encoded).
     cluster.disk(name).remove(pickRandom(random, [/./, /jobs/, /%24state/]));
     for (let round = 0; round < 3; round += 1) {
       await this.#load();
@@ -255,6 +268,7 @@ class ReplicationRun {
       await cluster.settle(cluster.stop(pickRandom(random, findRunning())));
       await this.#load();
     }
+    // `missing` lists the nodes that are not running.
     for (let { missing } = this.#run; missing.length > 0; { missing } = this.#run) {
       await cluster.settle(cluster.start(pickRandom(random, missing), this.#options()));
       await this.#load();
@@ -291,6 +305,7 @@ class ReplicationRun {
       byte.map((bits) => bits ^ 1),
       at,
     );
+    // Syncs the write, so that the corruption is durable.
     file.makeSafe(file.takeDirty());
     this.#run.count('wrongBits');
     await cluster.settle(cluster.stop(intact));
@@ -299,6 +314,10 @@ class ReplicationRun {
     await this.#until(() => this.#check());
   }
 
+  /**
+   * Injects one random fault on a random node, or restarts that node if it is down. Faults 5 to 7 partition it from the
+   * other nodes.
+   */
   async #injectFault(): Promise<void> {
     const { cluster, random } = this.#run;
     const names = this.#names;
@@ -368,6 +387,7 @@ class ReplicationRun {
     return (await this.#open('a')).info();
   }
 
+  /** Returns the violations of the expected final state, or none if the stream has recovered. */
   async #check(): Promise<readonly string[]> {
     const names = this.#names;
     const infos = await Promise.all(names.map(async (name) => (await this.#open(name)).info()));

@@ -16,6 +16,7 @@ export class StreamChecker {
     return this.#acknowledged.size;
   }
 
+  /** Returns the value for the next record: 0, 1, 2 and so on. */
   next(): number {
     return (this.#last += 1);
   }

@@ -25,6 +25,10 @@ const chaosSteps = 14;
 const recoveryMaxMs = 300_000;
 const consumerOptions = { ackWaitMs: 5000, retryMs: 100, retryMaxMs: 2000, attemptsMax: 1000 } as const;
 
+/**
+ * One run of the scenario. Besides outright failures, it injects gray failures: a slow disk or a flapping network on a
+ * node that keeps running.
+ */
 class StreamRun {
   readonly #run: ChaosRun;
   readonly #checker = new StreamChecker();
@@ -84,7 +88,7 @@ class StreamRun {
       this.#consume(stream);
       for (let index = 0; index < count; index += 1) {
         const number = this.#checker.next();
-        // The stream is not required to have a refused record.
+        // A rejected append is ignored, because its record may or may not end up in the stream.
         void stream.append(number, { key: `${number % 5}` }).then(
           () => this.#checker.acknowledge(number),
           () => undefined,
