@@ -73,16 +73,20 @@ export function edgeHandlers(
   const { bus, rpc } = host.clusterParts;
   const { clock, logger, metrics, readHeap, compressor = deflate } = host.environment;
   const health = healthOf(host);
+  // A position records how far a transfer has got. This limits how many of them an edge can create on the hub.
   const positions = new EdgePositions({ logger, concerns: health }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
   const admit = (context: CallContext): Principal => admitEdge(access, context);
   const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), admit(context));
   const check = (target: string, context: CallContext): readonly StreamSource[] =>
     requireSources(streams, target, admit(context));
+  // Shared by the `calls` channels of all edges, so that a new channel can end the one that it replaces.
   const running = new Map<string, () => void>();
   const takeStates = receiveEdgeStates(host);
   const store = createRecordIntake(host, streams, codec);
-  // Decoding packed records needs code generation, which a node may forbid.
+  // Large values from an edge are pre-encoded in time slices before they are handled. The record extension of
+  // MessagePack is used only if the codec accepts it, because decoding it needs code generation, which a node may
+  // forbid.
   const hasRecords = codec.createEncoder(new Set()).takesPacked === true;
   const pack: Preparation = (message) => packMessage(message, hasRecords);
   // Keyed by principal: changing an account creates a new principal, and closes the channels of the old one.
@@ -94,6 +98,7 @@ export function edgeHandlers(
     },
     live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(pack, (messages, context) => {
       const edge = admit(context).name;
+      // Make the hub's nodes drop dead connections on which this edge carried its live traffic before.
       void announceCarrier(host, edge);
       return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, access);
     }),
@@ -136,7 +141,11 @@ export function edgeHandlers(
   };
 }
 
-/** The methods by which an edge copies streams of its hub. */
+/**
+ * The methods by which an edge copies streams of its hub: `find` identifies the log, `follow` reads it, and `followed`
+ * reports how far the edge has stored it. `feeding` lists the edge's own streams whose records reach a hub stream, so
+ * that the edge can detect cycles.
+ */
 function followHandlers(
   access: Access,
   streams: NodeStreams,
@@ -153,6 +162,7 @@ function followHandlers(
       checkFollow(stream, context);
       checkFollowedPatterns(patterns);
       const from = { kind: 'sequence', sequence } as const;
+      // `tellsProgress` also yields chunks without records, so that the edge's position advances past filtered ones.
       const request = { stream, log, from, patterns, untilNow: false, tellsProgress: true };
       return chunksOf(await streams.hostOf(stream).read(request));
     },
@@ -163,6 +173,7 @@ function followHandlers(
         return consumers.map(({ name }) => name);
       });
       positions.admit(context.caller, 'follower', stream, target);
+      // The edge's position is stored as a consumer of the stream. `before` is the first sequence that it is missing.
       const request = { stream, consumer: `${context.caller}.${target}`, settings: {} };
       return streams.hostOf(stream).acknowledge(request, before - 1, singleAttempt);
     },
@@ -229,13 +240,17 @@ function requireFollow(edge: Principal, stream: string): void {
  */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
   const { id: log, next, definition, lives } = await streams.hostOf(stream).sourceInfo(stream, singleAttempt);
-  // Without generations (`lives`), records that a merge moves would be skipped.
+  // A non-strict stream with two replicas (`copies`) moves records when it merges the replicas after a partition. If
+  // its leader does not report generations (`lives`), a reader would skip those records.
   const isCollectable = lives !== undefined || definition.copies !== 2 || definition.strict === true;
   if (log !== undefined && next !== undefined && isCollectable) return { log, next, ...(lives && { lives }) };
   throw new ClusterError('incompatible', `the leader of stream ${stream} has an older release: update it`);
 }
 
-/** Yields the streams that the cluster collects from an edge, initially and after each change. */
+/**
+ * Yields the plan of an edge, initially and after each change: those of its `offered` streams that the hub collects. A
+ * transfer that would form a cycle is omitted, and a `Stoppage` reports it as a health warning (`concerns`).
+ */
 async function* planFor(
   { streams, paths, logger, concerns, compressor }: HubParts,
   offered: readonly OfferedStream[],

@@ -16,6 +16,7 @@ import type { SourcePaths } from './source-paths.js';
 
 /** A stream that the hub collects, and the position before which the hub has stored its records. */
 export interface SentStreamState {
+  /** The hub's request: the local stream, the hub stream that collects it, and the topics. */
   readonly wanted: CollectedStream;
   /** The id of the stream's log. */
   readonly log: string;
@@ -36,6 +37,7 @@ export class OwnStreams {
     this.#paths = paths;
   }
 
+  /** Lists the streams to offer to the hub. `from` names the hub streams that feed one, for the detection of cycles. */
   async offered(): Promise<readonly OfferedStream[]> {
     const offered: OfferedStream[] = [];
     for (const stream of this.#names()) {
@@ -57,8 +59,8 @@ export class OwnStreams {
   }
 
   /**
-   * Releases the initial holds of streams that the hub has decided on. Retention may then delete what no transfer
-   * holds.
+   * Releases the initial holds of streams that the hub has decided on. `sent` then triggers retention, which may delete
+   * what no transfer holds.
    */
   markDecided(offered: readonly OfferedStream[]): void {
     for (const { stream, log } of offered) if (this.#holds.release(log)) this.#local.sent(stream);
@@ -139,6 +141,7 @@ export class StoredPlan {
   neededFrom(log: string): number | undefined {
     if (this.#uncollected.includes(log)) return undefined;
     const positions = this.load().flatMap((state) => (state.log === log ? [state.position] : []));
+    // Without a stored position, the hub may need the whole log, which starts at sequence 1.
     return positions.length === 0 ? 1 : Math.min(...positions);
   }
 

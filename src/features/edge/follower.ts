@@ -56,10 +56,11 @@ const reportRetryMs = 5000;
  */
 export class Follower {
   readonly #parts: FollowerParts;
+  /** Raises a health warning for errors that only an operator can fix. */
   readonly #stoppage: Stoppage;
   /**
-   * Set when the target has more records of a generation than the source has. That generation is refused from then on,
-   * because the source would grow past the position, and records would be skipped.
+   * Set when the target has more records of a generation (`life`) than the source has. That generation is refused from
+   * then on: the source would grow past the position, and its new records before the position would be skipped.
    */
   #ahead: { readonly life: string; readonly error: ClusterError } | undefined;
   #reader: ChunkSource | undefined;
@@ -135,6 +136,7 @@ export class Follower {
   async #copy(): Promise<void> {
     const { source, target, local, logger } = this.#parts;
     const found = await source.find();
+    // `lives` are the generations of the log. A source with an earlier release reports none, and counts as having one.
     const { log, next, lives = singleGeneration(log) } = found;
     const generation = generationAt(lives, next).id;
     if (this.#ahead?.life === generation) throw this.#ahead.error;
@@ -158,6 +160,7 @@ export class Follower {
     for await (const transfer of transfers) {
       if (this.#isStopped) return;
       await local.transfer(target, transfer);
+      // A transfer that ends where this run began is no progress.
       if (transfer.next === from) continue;
       this.#attempts = 0;
       this.#stoppage.end();

@@ -6,7 +6,10 @@ import { SendWindow } from './send-window.js';
 
 export interface GenerationSenderParts {
   readonly channel: PartChannel;
-  /** Compresses the chunks. Undefined if they are sent uncompressed. */
+  /**
+   * Compresses the chunks, and measures the throughput to decide whether that is worth it. Undefined if they are sent
+   * uncompressed.
+   */
   readonly packer: Packer | undefined;
   /**
    * Called when the hub has stored all records before `position`. `bytes` is the size of the chunks that this
@@ -25,6 +28,7 @@ export class GenerationSender {
   /** The id of the generation. */
   readonly life: string;
   readonly #parts: GenerationSenderParts;
+  /** Limits the bytes in flight: `enter` waits for room for a chunk, and `leave` frees the acknowledged ones. */
   readonly #window = new SendWindow();
   #failure: ClusterError | undefined;
   #isClosed = false;
@@ -40,11 +44,15 @@ export class GenerationSender {
     return this.#failure;
   }
 
-  /** Resolves when the transfer has been sent, not when it is stored. Rejects if the channel has ended. */
+  /**
+   * Sends a transfer, which is one chunk of records. Resolves when it has been sent, not when it is stored. Rejects if
+   * the channel has ended.
+   */
   async send(transfer: Transfer): Promise<void> {
     const { channel, packer } = this.#parts;
     const bytes = chunkToBytes(transfer);
     const part = packer === undefined ? { chunk: bytes } : await packer.pack(bytes);
+    // Restart the throughput measurement after an idle period.
     if (this.#window.isEmpty) packer?.begin();
     if (!(await this.#window.enter(transfer.next, part.chunk.length))) throw this.#endError();
     channel.send({ from: transfer.from, ...part });

@@ -40,7 +40,10 @@ export function generationAt(generations: readonly LogGeneration[], sequence: nu
   return must(generations.findLast(({ first }) => first <= sequence) ?? generations[0], 'a life');
 }
 
-/** Creates an empty transfer that advances the target's position in a generation to `next`. */
+/**
+ * Creates an empty transfer that advances the target's position in a generation to `next`. `log` holds the id of the
+ * generation. `from` is the position that the target must have reached, so 1 always succeeds.
+ */
 export function skipTo(generation: string, next: number): Transfer {
   return { log: generation, from: 1, batches: [], next };
 }
@@ -57,6 +60,7 @@ export async function* readTransfers(
   let generation = generationAt(generations, position);
   let end = endOfGeneration(generations, generation.id);
   let from = position;
+  // A generation that is new to the target has the position 1, so advance it to the generation's first sequence.
   if (from > 1 && from === generation.first) yield skipTo(generation.id, from);
   for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
     while (chunk.next > end) {

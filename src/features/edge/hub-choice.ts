@@ -118,6 +118,7 @@ export class HubChoice {
       searchAlternative(isSilent);
       if (!isSilent) setSuspect(false);
     };
+    // Silence is only worth detecting (`isWanted`) if another hub address or another node of this edge can take over.
     onAbort(ended, watchSilence(clock, pulse, { isWanted: () => others.length > 0 || user.hasStandby(), onChange }));
     if (others.length === 0) return;
     // Run a separate search for each other node, so that an unresponsive one does not delay the rest.
@@ -147,11 +148,13 @@ export class HubChoice {
     return this.#probe(address, () => Promise.resolve(true));
   }
 
+  /** Calls `find` with backoff until it returns an address, and then leaves the current node for that one. */
   async #search({ hub, reason, signal, leave }: Search, find: () => Promise<string | undefined>): Promise<void> {
     const { clock, random, logger } = this.#deps;
     const { level, text } = moves[reason];
     const isOver = (): boolean => signal.aborted;
     let address: string | undefined;
+    // Round -1 has no delay. Only `cut-off` waits before its first attempt, because an election may end the partition.
     for (let round = reason === 'cut-off' ? 0 : -1; address === undefined; round += 1) {
       if (round >= 0) await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
       if (isOver()) return;
@@ -185,6 +188,7 @@ export class HubChoice {
       this.#lastDial = { atMs: clock.now(), tookMs: clock.now() - fromMs };
       if (!signal.aborted) setSuspect(false);
     };
+    // Dials the current address. It is also true after an abort, because there is no reason to move then either.
     const isInTime = async (expectedMs: number): Promise<boolean> => {
       if (!hasResponded && !signal.aborted) await endsInTime(clock, dialGraceMs + 2 * expectedMs, dial());
       return hasResponded || signal.aborted;

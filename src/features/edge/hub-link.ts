@@ -47,6 +47,7 @@ export async function openHubLink(
   purpose: HubPurpose,
 ): Promise<HubLink> {
   const { clock, random, secrets, connections, logger, metrics } = host.environment;
+  // The epoch distinguishes this connection from earlier ones with the same name.
   const self = { name, epoch: clock.wallMs() };
   const links = new GuestLinks(
     { self, isAccount: true, clock, secrets, connections, logger, metrics },
@@ -57,6 +58,7 @@ export async function openHubLink(
     }),
   );
   const { address, link } = await dialFirst(links, hub, purpose);
+  // A guest receives no gossip, so this context supplies a membership in which the hub node serves the edge contract.
   const context = new GuestContext(self, link.peer);
   context.serves(edgeContract, 'node');
   const { membership, tables } = context;

@@ -31,6 +31,7 @@ export async function migrateLegacyPosition(
   if (lives === undefined || isMigrated) return;
   const position = await local.transferPosition(target, log);
   if (position > 1 && position <= next) {
+    // Store the old position under the generation of the last copied record. `skipTo` only advances a position.
     await local.transfer(target, skipTo(generationAt(lives, position - 1).id, position));
   }
   await local.transfer(target, skipTo(mark, 2));

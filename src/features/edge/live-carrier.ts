@@ -7,6 +7,7 @@ import { waitFor } from '../../base/time/waiting.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 
 export interface LiveCarrierParts {
+  /** Name of this node. */
   readonly self: string;
   readonly table: SharedTable;
   /** Key of this node's row in `table`. Nodes that use the same account at the same hub have the same key. */
@@ -75,6 +76,7 @@ export class LiveCarrier {
     this.#update();
   }
 
+  /** Whether another node of this edge is connected to the hub, and could become the carrier. */
   hasStandby(): boolean {
     return this.#others().length > 0;
   }
@@ -126,6 +128,7 @@ export class LiveCarrier {
     this.#isTakingOver = true;
     const isReady = (): boolean => clock.now() >= this.#readyAtMs;
     while (this.#isNext()) {
+      // Check the conditions again after the dial, because they may have changed meanwhile.
       if (isReady() && (await reachesHub()) && isReady() && this.#isNext()) {
         logger.warn('the node that carried events and calls does not reach the hub, so this one carries them');
         this.#place = Math.min(...this.#ahead().map(({ place }) => place)) - 1;

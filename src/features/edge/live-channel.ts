@@ -56,6 +56,7 @@ function openLive(
   parts: LiveParts,
   access: Access,
 ): Outbox<LiveMessage | LiveStart> {
+  // The patterns that the edge may publish, subscribe to, respond to (`answer`) and send requests to.
   const { publish, subscribe, answer, request } = access.rightsOf(parts.edge);
   const queue = new PushQueue<LiveMessage | LiveStart>();
   // Drop the queued messages immediately, because an edge that does not read would never reach the error behind them.
@@ -64,6 +65,8 @@ function openLive(
     queue.clear();
     queue.fail(new ClusterError('overloaded', why));
   });
+  // Each side sends events on `sent` and requests on `asked`, and receives them on `accepted` and `answered`. The hub's
+  // patterns therefore mirror those that it sends to the edge.
   queue.push({ kind: 'start', patterns: { sent: publish, asked: request, accepted: subscribe, answered: answer } });
   const link = new LiveLink({
     ...parts,

@@ -125,7 +125,8 @@ export class LiveLink {
       const forwarded = this.#pending.get(message.id);
       this.#pending.delete(message.id);
       if (message.kind !== 'answer') forwarded?.reject(refusalToError(message));
-      // Attach the encoded bytes to the value. The bus detaches them before it passes the response to a program.
+      // A large value comes with its encoded bytes (the packed part), so that it need not be encoded again. Move them
+      // from the message to the value. The bus detaches them before it passes the response to a program.
       else forwarded?.resolve(withPackedPart(message.value, message.value, takePackedPart(message)));
     }
   }
@@ -215,6 +216,7 @@ export class LiveLink {
       const adapting = this.#parts.adaptRequest?.(event.topic, event.value);
       if (adapting !== undefined) {
         const { value: forwarded, adaptResponse } = await adapting;
+        // The encoded bytes belong to the original value, so they must not be sent with the adapted one.
         const unpacked = { ...options, [packedOption]: undefined };
         const { value, headers } = await bus.request(event.topic, forwarded, unpacked);
         return send({ kind: 'answer', id, value: adaptResponse(value), headers });
@@ -229,6 +231,7 @@ export class LiveLink {
     }
   }
 
+  /** Whether a message has already crossed this link. */
   #hasCrossed(headers: LiveHeaders): boolean {
     return (headers[viaHeader] ?? '').split(' ').includes(this.#parts.edge);
   }

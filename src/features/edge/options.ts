@@ -1,3 +1,9 @@
+/**
+ * Defines the `edge` option, which connects a node at a remote site (an edge) to a central cluster (its hub). Each
+ * field also declares its command-line flag, its environment variable, its `key` in a configuration file and its help
+ * text (`about`).
+ */
+
 import { hubAdvice, hubName } from '../../cluster/access/options.js';
 import { keyField, type KeySources, resolveKey } from '../../cluster/access/node-key.js';
 import type { Given, Resolved } from '../../config/field.js';
@@ -55,6 +61,7 @@ export interface ResolvedEdgeOptions extends Resolved<typeof edgeFields> {
 /** Resolves the `edge` option of the node with the given name. */
 export function resolveEdge(edge: Resolved<typeof edgeFields>, node: string, sources: KeySources): ResolvedEdgeOptions {
   const { name = node } = edge;
+  // `hubName` is reserved: in the sources of a stream, it refers to the hub.
   if (name === hubName) throw optionError('edge.name', hubAdvice, name);
   return { ...edge, name, key: resolveKey(edge.key, sources) };
 }

@@ -17,6 +17,7 @@ import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.js
 export function* packMessage(message: unknown, hasRecords: boolean): Sliced<void> {
   const value = findValue(message);
   const packed = value === undefined ? undefined : yield* (hasRecords ? packInSlices : packPlainInSlices)(value);
+  // There is no value, or it cannot be encoded in slices.
   if (packed === undefined) return;
   // Record the size, so that the edge's quota check does not encode the value again.
   setDecodedSize(value, packed.plainBytes);

@@ -38,6 +38,7 @@ export function createRecordIntake(
 ): (transfer: Transfer, delivery: Delivery) => Promise<number> {
   const { clock, readHeap } = host.environment;
   const long = codec.createDecoder(shareOfHeap('decodedValue', readHeap?.().limitBytes ?? 0));
+  // Values are validated by decoding them: small ones with `short`, and large ones with `long`, which has a heap limit.
   const decoders = { short: streams.parts.decoder, long };
   const slices = new SliceQueue(clock);
   const report = createReport(host);
@@ -45,6 +46,7 @@ export function createRecordIntake(
     const { edge, stream, sources } = delivery;
     checkSourceTopics(given, stream, sources);
     const { prefix, devices } = edge.scope;
+    // The account may select its devices by label, which cannot be checked until the hub has loaded the labels.
     const isMissingLabels = devices?.selectors.some(isLabelSelector) === true && !knowsLabels(host);
     const findSizeError = (bytes: number): string | undefined => usageOf(host).findSizeRefusal(edge, bytes)?.why;
     const hasSizeMax = edge.quotas.messageBytesMax !== undefined;
@@ -66,6 +68,10 @@ export function createRecordIntake(
   };
 }
 
+/**
+ * Creates the function that reports dropped records: `refused` ones had no permission, and `unreadable` ones could not
+ * be decoded or were too large, for the reason in `fault`.
+ */
 function createReport(host: FeatureHost<object>): (screened: Screened, delivery: Delivery) => void {
   const { logger, clock, metrics } = host.environment;
   const log = new LimitedLog(logger, clock);

@@ -23,6 +23,7 @@ export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): 
   if (perSecond === undefined) return undefined;
   const serialize = createSerializer();
   const pay = async (count: number): Promise<void> => {
+    // The burst is one second of quota. Wait until half of it would remain after these records.
     const waitMs = usage.findWaitMs(payer, Math.min(perSecond, count + perSecond / 2));
     if (waitMs > 0) await sleep(clock, waitMs);
     usage.spendMessage(payer, count);
@@ -35,7 +36,10 @@ export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): 
   };
 }
 
-/** Splits a transfer into consecutive ones, each with the number of its records and gaps. */
+/**
+ * Splits a transfer into consecutive ones of at most `countMax` records and gaps. Each is yielded with that number,
+ * which is at least 1.
+ */
 function* cutTransfer(transfer: Transfer, countMax: number): Generator<readonly [Transfer, number]> {
   let { from } = transfer;
   let batches: LogBatch[] = [];

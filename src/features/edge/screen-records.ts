@@ -20,8 +20,8 @@ import {
 } from '../../state/streams/api/engine.js';
 
 /**
- * Largest value that is decoded in one step. Larger ones are decoded in slices, with a heap limit that smaller ones
- * cannot reach.
+ * Largest value that is decoded in one step. Larger ones are decoded in time slices and under a heap limit. Smaller
+ * ones cannot reach that limit.
  */
 const shortValueBytesMax = 65_536;
 /**
@@ -108,7 +108,8 @@ class Screen {
   readonly #edge: Principal;
   readonly #decoders: ScreenDecoders;
   /**
-   * Patterns of the sources that do not begin with a wildcard. Their topics count as explicitly requested by the hub.
+   * Patterns of the sources that do not begin with a wildcard. Their topics count as explicitly requested by the hub
+   * (`isAskedFor`), which an edge needs in order to send records on system topics.
    */
   readonly #named: readonly string[];
   /** Cache of the permission check, by topic. */
@@ -138,8 +139,8 @@ class Screen {
         continue;
       }
       const head = this.#heads.read(bytes, headersStart, valueStart);
-      // Readers treat an unreadable head, and a record that marks missed events, as a gap. They do not decode its
-      // value.
+      // The head is the metadata of a record. Readers treat a record with an unreadable head, or one that marks missed
+      // events, as a gap. They do not decode its value.
       if (head === undefined || head.missed !== undefined) continue;
       try {
         if (valueEnd - valueStart > shortValueBytesMax) yield* this.#decodeLong(cursor.value);
@@ -155,7 +156,8 @@ class Screen {
 
   *#decodeLong(bytes: Uint8Array): Sliced<unknown> {
     const { short, long } = this.#decoders;
-    // This encoding is valid only on links. Use the readers' decoder, which refuses it by its first byte.
+    // `sharedByte` starts an encoding that is valid only on links. Use the readers' decoder, which refuses it by that
+    // byte.
     if (bytes[0] === sharedByte) return short.decode(bytes, 0, bytes.length);
     const work = long.decodeInSlices?.(bytes);
     return work === undefined ? long.decode(bytes, 0, bytes.length) : yield* work;

@@ -18,6 +18,7 @@ export class SentStream {
   readonly #local: LocalStreams;
   readonly #stream: HostedStream;
   readonly #log: Log;
+  /** Keeps retention from deleting the records that the hub has not stored. */
   #hold: LogHold | undefined;
   #cachedTime: SentStreamTime | undefined;
 
@@ -65,12 +66,14 @@ export class SentStream {
       this.#hold = undefined;
     } else if (this.#hold === undefined) this.#hold = this.#log.hold(Math.max(sequence, this.#log.first));
     else this.#hold.move(sequence);
+    // Trigger retention, which may now delete the records that are no longer protected.
     this.#local.sent(this.#name);
   }
 
   /** Reads from a sequence on, until the stream is closed. */
   read(from: number, topics: readonly string[] | undefined): ChunkSource {
     const start = { kind: 'sequence', sequence: from } as const;
+    // `tellsProgress` also yields chunks without records, so that the position advances past filtered ones.
     const request = { stream: this.#name, from: start, patterns: topics, untilNow: false, tellsProgress: true };
     return this.#stream.readForHub(request);
   }

@@ -101,7 +101,8 @@ export class ServedCalls {
     };
     if (credit === 0) {
       const response = rpc.invoke(service, method, withPackedPart(input, input, packed), options);
-      // Detach the encoded bytes again. A link has used them by now, and a local handler has not received the input
+      // `packed`, the already encoded form of a large input, was attached to the input so that a link can send it
+      // without encoding it again. Detach it: a link has used it by now, and a local handler has not received the input
       // yet.
       takePackedPart(input);
       send({ kind: 'answer', id, value: await response });

@@ -35,12 +35,14 @@ export async function announceCarrier(host: FeatureHost, edge: string): Promise<
  */
 export function closeSilentLinks(host: FeatureHost, edge: string): void {
   for (const link of host.clusterParts.links.connectionsOf(edge)) {
-    // Skip RSocket clients with the same account. They may be quiet for as long as their own keep-alive period.
+    // Edges connect as `guest`. Skip RSocket clients with the same account, which may be quiet for as long as their own
+    // keep-alive period.
     if (link.peer.role === 'guest') void closeIfSilent(host, link);
   }
 }
 
 async function closeIfSilent({ environment: { clock }, stopRequested }: FeatureHost, link: RsocketLink): Promise<void> {
+  // Send a keep-alive, and close the link if no byte arrives until it has been quiet for `silentMs`.
   const { receivedBytes, quietMs } = link;
   link.engine.keepAlive();
   if (await waitFor(clock, Math.max(0, silentMs - quietMs), (wake) => stopRequested.listen(wake))) return;

@@ -15,8 +15,8 @@ import type { StreamDefinition } from '../../state/streams/api.js';
 import type { EdgeOffer } from './hub-connection.js';
 
 /**
- * Timeout of the queries about the sources of streams. Whoever does not respond is queried again before records are
- * copied.
+ * Timeout of the queries about the sources of streams. A node that does not respond is skipped, because the check for
+ * cycles is repeated before records are copied.
  */
 const queryTimeoutMs = 3000;
 
@@ -58,6 +58,7 @@ export class SourcePaths {
     const found = await findFeeding({ stream, edge: undefined }, await this.#finder({ asking: edge }), (place) => {
       return place.edge === edge;
     });
+    // The result is from the edge's point of view, where `edge: undefined` means its own cluster.
     return found.map((one) => ({ stream: one.stream, edge: undefined, through: between(one) }));
   }
 
@@ -65,6 +66,7 @@ export class SourcePaths {
   async fromHub(stream: string): Promise<readonly FeedingStream[]> {
     if (this.#streams().definitionOf(stream)?.sources === undefined) return [];
     const found = await findFeeding({ stream, edge: undefined }, await this.#finder({}), isHub);
+    // The result is for the hub, where `edge: undefined` means its own cluster.
     return found.map((one) => ({ stream: one.stream, edge: undefined, through: between(one) }));
   }
 
@@ -79,6 +81,7 @@ export class SourcePaths {
   }): Promise<FindFeeding> {
     const offers = await this.#allOffers();
     return ({ stream, edge }) => {
+      // `edge` says where the stream is: 'hub' for the hub, the name of an edge, or `undefined` for this cluster.
       if (edge === 'hub') return this.#queryHub(stream);
       if (edge !== undefined) {
         const offer = offers.find((one) => one.edge === edge && one.offered.some((its) => its.stream === stream));

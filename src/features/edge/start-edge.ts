@@ -33,6 +33,7 @@ export interface EdgeDeps {
   /** Protects records from retention until the hub has decided whether it collects them. */
   readonly holds: InitialHolds | undefined;
   readonly codec: LaneCodec;
+  /** Detects cycles among streams that copy from each other. */
   readonly paths: SourcePaths;
   /** Gives other code access to the current connection to the hub. */
   readonly port: HubPort;
@@ -77,6 +78,11 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
   return agent;
 }
 
+/**
+ * Connects to a hub node, and enters this node in the election of the carrier: the one node of the edge that runs the
+ * `channels` for events, calls and device states. The connection is closed when `choice` finds a reason to move to
+ * another hub node.
+ */
 async function dialHub(
   host: FeatureHost,
   name: string,
@@ -125,6 +131,8 @@ async function dialHub(
     ended: ended.signal,
     leave: close,
     hasStandby: () => carrier.hasStandby(),
+    // A link is suspect when it has gone silent and its address accepts no new connection. Another node may then take
+    // over.
     onSuspect: (isSuspect) => carrier.setSuspect(isSuspect),
   });
   return {

@@ -37,10 +37,15 @@ export function extend(host: EdgeHost): (streams: () => NodeStreams) => StreamsE
 function createExtension(host: EdgeHost, getStreams: () => NodeStreams): StreamsExtension {
   const { options, environment, storage } = host;
   const { clock, logger } = environment;
+  // The stored list of the streams that the hub collects. It exists only on an edge with a data directory.
   const plan = options.edge && storage && new StoredPlan(storage.state.table('edge'));
+  // Keeps retention from deleting records until the hub has decided whether it collects their stream.
   const holds = plan && new InitialHolds(plan);
+  // Gives access to the current connection to the hub.
   const port = new HubPort();
+  // Detects cycles among streams that copy from each other.
   const paths = new SourcePaths(host, port, getStreams);
+  // Runs the local streams that copy (collect) records from other streams.
   let collections: Collections | undefined;
   let agent: EdgeAgent | undefined;
   return {
@@ -63,6 +68,9 @@ function createExtension(host: EdgeHost, getStreams: () => NodeStreams): Streams
   };
 }
 
+/**
+ * Returns the transfer status for the info of a stream: its progress towards the hub, and the sources that are stuck.
+ */
 async function describeTransfers(
   stream: string,
   agent: EdgeAgent | undefined,
@@ -89,8 +97,10 @@ function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHo
 
 function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths, codec: LaneCodec): void {
   const { rpc } = host.clusterParts;
+  // An account may select its devices by label, so the hub must keep the labels up to date.
   void followLabels(host);
   rpc.register(edgeContract, edgeHandlers(host, streams, paths, codec), { id: 'node' });
   const checkLinks = (edge: string): void => closeSilentLinks(host, edge);
+  // Lets the other hub nodes list the streams that this node's edges offer, and have it close dead links of an edge.
   rpc.register(edgeOffersContract, { list: () => [...paths.offers], checkLinks }, { id: 'node' });
 }

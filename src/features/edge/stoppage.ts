@@ -4,6 +4,7 @@ import type { NodeHealth } from '../../host/node-health.js';
 
 /** Destinations to which a stoppage is reported. */
 export interface StoppageParts {
+  /** The health warnings of the node. */
   readonly concerns: NodeHealth;
   readonly logger: Logger;
 }

@@ -11,7 +11,7 @@ import { PushQueue } from '../../base/collections/push-queue.js';
 const chunkBytesMax = 17 * 1024 * 1024;
 /**
  * Maximum number of batches, and of records, in one chunk. An edge reads 256 KiB at a time, which holds at most a third
- * of that.
+ * of this number.
  */
 const itemsMax = 65_536;
 /** Overhead that is counted for each part and batch, because a few bytes on the wire can create one. */
@@ -37,6 +37,7 @@ export interface StorePartsDeps {
 /** A decompressed part that waits to be stored. */
 interface WaitingPart {
   readonly transfer: Transfer;
+  /** Size that counts against `waitingBytesMax`. */
   readonly bytes: number;
   /** Estimated memory, which counts against the `EdgeCapacity`. */
   readonly memoryBytes: number;
@@ -76,6 +77,7 @@ export async function* storeParts(
   return undefined;
 }
 
+/** Reads the parts of a channel into `waiting`, and pauses while that buffer or the edge's memory budget is full. */
 async function receive(
   messages: AsyncIterator<ChannelMessage>,
   {
@@ -129,6 +131,7 @@ class WaitingParts {
   #parts: WaitingPart[] = [];
   #bytes = 0;
   #failure: ClusterError | undefined;
+  /** Wakes the receiver that waits in `whenFree`. */
   #wake: () => void = () => undefined;
   #isEnded = false;
   /** Capacity held by the parts that `take` returned last. The next `take` releases it. */

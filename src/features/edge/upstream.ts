@@ -48,6 +48,7 @@ export class Upstream {
   /** Wall-clock time since which the hub's position is unknown, or `undefined` while the transfer works. */
   #unknownSinceMs: number | undefined;
   #hub: HubConnection | undefined;
+  /** Raises a health warning for errors that only an operator can fix. */
   readonly #stoppage: Stoppage;
   /**
    * Set permanently when the hub has records of this generation that this process has not sent. Sending would skip the
@@ -75,6 +76,7 @@ export class Upstream {
     stream.keepFrom(this.#position);
   }
 
+  /** What the hub has requested: the local stream, the hub stream that collects it, and the topics. */
   get wanted(): CollectedStream {
     return this.#requested;
   }
@@ -188,8 +190,8 @@ export class Upstream {
     const cancelChecks = this.#checkWhileIdle(hub, round);
     try {
       for await (const transfer of readTransfers(reader, generations, this.#position)) {
-        // Channels are not ordered among each other, so start a generation only when the hub has stored the previous
-        // one.
+        // `life` and `log` are both ids of a generation. Each generation has its own channel, and channels are not
+        // ordered among each other, so start a generation only when the hub has stored the previous one.
         if (sender?.life !== transfer.log) await sender?.finish();
         if (round !== this.#round) return;
         if (sender?.life !== transfer.log) sender = open(transfer.log);
@@ -232,6 +234,7 @@ export class Upstream {
     this.#parts.logger.error(text, { stream, target, records });
   }
 
+  /** Adopts a position that the hub has reported. Throws if it is invalid, or beyond what was sent. */
   #confirm(position: number): void {
     const { stream } = this.#requested;
     if (!Number.isSafeInteger(position) || position < 1) {

@@ -22,6 +22,7 @@ const tickMs = 500;
  * Quiet ticks after which the link is pinged. A hub sends on an idle link every two seconds, so this is rarely needed.
  */
 const pingTicks = 4;
+/** Quiet ticks after which a link counts as silent. */
 const silentTicks = 6;
 /** Quiet ticks after which a slow link counts as silent. This allows a round trip of 2.5 s. */
 const slowSilentTicks = 9;
@@ -39,9 +40,11 @@ export function watchSilence(clock: Clock, pulse: Pulse, { isWanted, onChange }:
   let ticksSinceLate = Infinity;
   let isSlow = false;
   let isSilent = false;
+  // `onGrid` calls the function once per tick.
   return onGrid(clock, tickMs, () => {
     const before = bytes;
     bytes = pulse.countBytes();
+    // A response is late if it comes after a normal link would count as silent, but before a slow one would.
     const isLate = bytes !== before && quietTicks >= silentTicks && quietTicks < slowSilentTicks;
     isSlow = (isSlow || isLate) && ticksSinceLate < slowWindowTicks;
     ticksSinceLate = isLate ? 0 : ticksSinceLate + 1;

@@ -65,6 +65,7 @@ export interface FileInfo {
   readonly size: number;
   /** The SHA-256, in hexadecimal. */
   readonly sha256: string;
+  /** Time at which the file was stored, in milliseconds since the Unix epoch. */
   readonly storedMs: number;
 }
 
@@ -74,5 +75,6 @@ export interface SignedFile extends FileInfo {
   readonly ticket: string;
   /** The URL for a download by HTTP. It is missing if no node has an address for downloads. */
   readonly url?: string;
+  /** Time at which the URL and its `ticket` expire, in milliseconds since the Unix epoch. */
   readonly expiresMs: number;
 }

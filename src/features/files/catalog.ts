@@ -9,21 +9,23 @@ import { nameToPath } from '../../state/registry/api/registry-checks.js';
 import type { FileInfo } from './api.js';
 import { findQuotaError, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.js';
 
-/** A complete file in the catalog. */
+/** A complete file in the catalog. Besides its metadata, it has the id of its `content`, the stored bytes. */
 export interface StoredFile extends FileInfo, Occupant {
   /** Id of the upload that last stored this file. */
   readonly upload: string;
+  /** Registry revision of the entry, for conditional writes. */
   readonly revision: number;
 }
 
 /**
- * A content that belongs to no file: an upload in progress or, if `keepMs` is 0, garbage that is to be deleted. `size`
- * is the space that it has reserved.
+ * A content (stored bytes) that belongs to no file: an upload in progress, or garbage that is to be deleted. `size` is
+ * the space that it has reserved. `keepMs` is how long an upload may be idle, and is 0 for garbage.
  */
 export interface Pending extends Occupant, SeenUpload {
   readonly sha256?: string | undefined;
   /** Whether `size` is the declared size of the whole file, rather than a reservation that can grow. */
   readonly hasSize?: boolean;
+  /** Wall-clock time of the uploader's last recorded activity. */
   readonly touchedMs?: number;
 }
 
@@ -31,6 +33,7 @@ export interface Pending extends Occupant, SeenUpload {
 export interface Listing {
   /** Random prefix of all content ids, or `undefined` before the first upload. A new registry gets a different one. */
   readonly mark: string | undefined;
+  /** Revision of the key `spacePath`, or 0 if it does not exist. */
   readonly spaceRevision: number;
   readonly files: readonly StoredFile[];
   readonly pending: readonly Pending[];
@@ -117,8 +120,8 @@ export class Catalog {
   }
 
   /**
-   * Turns an upload into a file. Resolves with the content that became garbage, if any, or with `undefined` if the
-   * upload or the file has changed meanwhile.
+   * Turns an upload into a file, which replaces `old`. Resolves with a list of the contents that became garbage, or
+   * with `undefined` if the upload or the file has changed meanwhile.
    */
   async complete(
     upload: Pending,
@@ -126,6 +129,7 @@ export class Catalog {
     old: StoredFile | undefined,
   ): Promise<readonly Pending[] | undefined> {
     const path = nameToPath(filesPath, file.name);
+    // If the same bytes were uploaded again, the file keeps its old content, and the upload's content becomes garbage.
     const keepsOldContent = file.content !== upload.content;
     const unused = keepsOldContent ? upload : old;
     const revision = await this.#commit({
@@ -157,6 +161,7 @@ export class Catalog {
     return this.#registry.delete(unchanged(garbage).path);
   }
 
+  /** Applies `change` to a fresh listing, and repeats that while concurrent changes win. */
   #takeSpace(name: string, change: (listing: Listing, mark: string) => Promise<Pending | undefined>): Promise<Pending> {
     return this.#serialize(findTenant(name), () =>
       untilCommitted(name, async () => {
@@ -211,6 +216,7 @@ function toGarbage({ name, content, size }: Occupant, revision: number): Pending
   return { name, content, size, keepMs: 0, revision };
 }
 
+/** Returns the commit condition that an entry is unchanged. Revision 0 means that it must not exist yet. */
 function unchanged({ content, revision }: Pending): { readonly path: string; readonly revision: number } {
   return { path: `${pendingPath}/${content}`, revision };
 }

@@ -38,6 +38,7 @@ export class ContentStream {
 
   /** Creates the stream unless it exists. */
   async create(settings: Pick<StreamSettings, 'copies'>): Promise<void> {
+    // `whenFull: 'refuse'` makes a full stream reject new records instead of deleting old ones.
     await this.#streams.join(this.name, { ...settings, whenFull: 'refuse' });
   }
 
@@ -54,7 +55,10 @@ export class ContentStream {
     return next - 1;
   }
 
-  /** Returns the leader and its followers, or `undefined` while one of them is missing or behind. */
+  /**
+   * Returns the nodes of the leader and its followers (`copy` and `copyNodes`), or `undefined` while one of them is
+   * missing or behind.
+   */
   async findReplicas(): Promise<ReadonlySet<string> | undefined> {
     const {
       home: leader,
@@ -76,6 +80,7 @@ export class ContentStream {
       values.map((value, at) => stream.append(value, { topic: '/part', id: String(first + at) })),
     );
     for (const result of results) if (result.status === 'rejected') throw result.reason;
+    // Indexes start at 0, and sequences at 1.
     const isMoved = results.some((one, at) => one.status === 'fulfilled' && one.value.sequence !== first + at + 1);
     if (isMoved) throw this.#corruptError('its parts are not in order');
   }
@@ -125,6 +130,7 @@ export class ContentStream {
     const { name: stream } = this;
     await this.#streams.open(stream);
     const from = { kind: 'sequence', sequence: first + 1 } as const;
+    // `before` is exclusive. Cap it, because `measure` passes `Number.MAX_SAFE_INTEGER` to read everything.
     const request = { stream, from, patterns: undefined, untilNow: true, before: Math.min(end + 1, 2 ** 48) };
     const source = await this.#streams.hostOf(stream).read(request);
     const reader = new EventReader(this.#streams.parts.decoder);
@@ -156,6 +162,7 @@ export class ContentStream {
   }
 }
 
+/** Whether a value is a part or a seal. */
 function isRecord(value: unknown): value is Uint8Array | Seal {
   return value instanceof Uint8Array || readField(value, 'key') instanceof Uint8Array;
 }

@@ -34,8 +34,10 @@ export class DiskClaims {
     }
     if (id !== undefined) this.#claims.set(id, { bytes, untilMs: nowMs + claimMs });
     const space = await this.#readHeadroom?.();
-    // Let the write reach a full disk: the disk refuses it, and only that moves its streams to nodes with space.
+    // `untilFullBytes` is negative if the disk is already full. Allow the write then: the disk refuses it, and only
+    // that refusal makes the cluster move its streams to nodes with space.
     if (space === undefined || space.untilFullBytes < 0) return 0;
+    // `spaceForFiles` is the free space minus a reserve that files may not use.
     return Math.max(0, neededBytes - spaceForFiles(space));
   }
 

@@ -9,7 +9,9 @@ import type { DiskClaims } from './disk-claims.js';
 import { fileSpaceContract, type SpaceRequest } from './wires.js';
 
 export interface DiskReserveParts {
+  /** Name of this node. */
   readonly self: string;
+  /** The reservations on this node's own disk. */
   readonly claims: DiskClaims;
   readonly rpc: RpcManager;
   readonly clock: Clock;
@@ -73,6 +75,7 @@ export class DiskReserve {
     throw new ClusterError('disk-full', text);
   }
 
+  /** Runs an operation on the claims of a node. Resolves with `undefined` if it fails or times out. */
   async #callDisk<Result>(
     node: string,
     operation: (disk: Pick<DiskClaims, 'claim' | 'release'>) => Promise<Result>,

@@ -10,8 +10,8 @@ import { callBytesMax, wires } from './wires.js';
 const optionNames = new Set(['offset', 'length', 'sha256', 'signal']);
 
 /**
- * Implements `Files.get`. It prefetches one call ahead of the reader. When a whole file is read, its last bytes are
- * yielded only if the checksum matches.
+ * Implements `Files.get`. It requests the next range while the reader consumes the current one. When a whole file is
+ * read, its last bytes are yielded only if the checksum matches.
  */
 export async function* download(
   caller: FilesCaller,

@@ -29,6 +29,7 @@ const foreignCodes: ReadonlySet<unknown> = new Set(['not-found', 'unavailable'])
 export function adaptOrder(host: FeatureHost, topic: string, value: unknown): Promise<AdaptedRequest> | undefined {
   const order = topic.startsWith('/device/') ? findOrder(topic, value) : undefined;
   if (order === undefined) return undefined;
+  // Without a download port on the edge, the device can only use the cache if it fetches the file by its token.
   const hasPort = findFileUrl(host.clusterParts.rpc, order.ticket, '') !== undefined;
   return hasPort || order.hasTicket ? adapt(host, order, value) : undefined;
 }
@@ -38,6 +39,7 @@ function findOrder(topic: string, value: unknown): Order | undefined {
   const own = topic.endsWith('/command/firmware') ? readField(value, 'ticket') : undefined;
   if (url === undefined) return typeof own === 'string' ? { ticket: own, url, hasTicket: true } : undefined;
   if (typeof url !== 'string' || url.length > 1000) return undefined;
+  // A signed URL ends with a token of 32 characters and the base name of the file.
   const ticket = /^https?:\/\/.+\/([\w-]{32})\/\w[\w.+-]*$/.exec(url)?.[1];
   return ticket === undefined ? undefined : { ticket, url, hasTicket: own === ticket };
 }
@@ -45,6 +47,7 @@ function findOrder(topic: string, value: unknown): Order | undefined {
 async function adapt(host: FeatureHost, order: Order, value: unknown): Promise<AdaptedRequest> {
   let name: string;
   try {
+    // Opening the token makes the edge verify it with the hub, and reserve space in its cache.
     ({ name } = await (await host.use(filesRef)).contents.open(order.ticket, 'hub'));
   } catch (error) {
     if (foreignCodes.has(readField(error, 'code'))) return { value, adaptResponse: (reply) => reply };

@@ -42,6 +42,7 @@ export const files = defineFeature({
   },
 });
 
+/** Registers the files service. Its handlers start the feature on the first call. */
 function serveStore(host: FilesHost): void {
   if (host.stopRequested.cancelled) return;
   const handlers = createLazyMethods(
@@ -49,14 +50,20 @@ function serveStore(host: FilesHost): void {
     ['list', 'info', 'read', 'begin', 'write', 'finish', 'abort', 'remove', 'sign'],
   );
   host.clusterParts.rpc.register(filesContract, handlers, { id: 'node' });
+  // On an edge, `serveHubCache` has registered this service.
   if (host.options.edge === undefined) serveSpace(host);
 }
 
+/** Registers the service with which uploads reserve space on this node's disk. */
 function serveSpace(host: FilesHost): void {
   const handlers = createLazyMethods(async () => (await host.use(filesRef)).claims, ['claim', 'release']);
   host.clusterParts.rpc.register(fileSpaceContract, handlers, { id: 'node' });
 }
 
+/**
+ * On an edge (a remote cluster), registers the cache of its hub's files (`copies`), and rewrites the signed URLs in
+ * commands from the hub so that devices download from that cache.
+ */
 function serveHubCache(host: FilesHost): void {
   const { rpc } = host.clusterParts;
   const load = async () => must((await host.use(filesRef)).copies, 'the copies of an edge');

@@ -24,7 +24,9 @@ import { callBytesMax, type NamedUpload, type OpenUpload, partBytes, type Upload
 
 export interface FileStoreParts {
   readonly catalog: Catalog;
+  /** Deletes the contents that are no longer needed. */
   readonly sweeper: Sweeper;
+  /** Checks that the disks of the replicas have room before each write. */
   readonly reserve: DiskReserve;
   readonly streams: NodeStreams;
   readonly rpc: RpcApi;
@@ -110,6 +112,7 @@ export class FileStore {
     const { name } = read(inputs.name, given);
     return untilCommitted(name, async () => {
       const file = await this.#parts.catalog.findFile(name);
+      // `undefined` makes `untilCommitted` retry: the file has changed since it was read.
       return file !== undefined && ((await this.#parts.sweeper.discard(file)) || undefined);
     });
   }
@@ -127,6 +130,7 @@ export class FileStore {
     );
     const stream = this.#streamOf(upload.content);
     const create = async (): Promise<OpenUpload> => {
+      // Use two replicas (`copies`), unless the nodes are configured with a default number.
       await stream.create(streams.parts.usualCopies?.() === undefined ? { copies: 2 } : {});
       const { size: offset } = await stream.readEnd();
       await reserve.check(Math.max(0, (size ?? 0) - offset), stream);
@@ -140,6 +144,7 @@ export class FileStore {
     const { offset, bytes, ...named } = read(inputs.write, given);
     if (bytes.length > callBytesMax) throw optionError('bytes', `give at most ${callBytesMax}`, bytes.length);
     const upload = await this.#touch(named);
+    // An empty write is only a heartbeat.
     if (bytes.length === 0) return { offset };
     if (offset % partBytes !== 0) throw optionError('offset', `give a multiple of ${partBytes}`, offset);
     const [stream, first, end] = [this.#streamOf(upload.content), offset / partBytes, offset + bytes.length];
@@ -185,6 +190,7 @@ export class FileStore {
       // Keep the old content if the same bytes are put again, so that its signed URLs stay valid.
       const { content } = old?.sha256 === sha256 && (await this.#isIntact(old)) ? old : upload;
       const file = { name: sent.name, size: sent.size, sha256, storedMs: clock.wallMs() };
+      // Read the upload again, because heartbeats have changed its revision meanwhile.
       const touched = await this.#findUpload(sent);
       const left = touched && (await catalog.complete(touched, { ...file, content, upload: sent.upload }, old));
       for (const garbage of left ?? []) await sweeper.discard(garbage);
@@ -222,9 +228,11 @@ export class FileStore {
 
   async #findUpload({ name, upload }: NamedUpload): Promise<Pending | undefined> {
     const found = await this.#parts.catalog.findPending(upload);
+    // An entry with a `keepMs` of 0 is garbage, not an upload.
     return found?.name === name && found.keepMs > 0 ? found : undefined;
   }
 
+  /** Returns an upload, and records its activity at most once per `touchMs`. */
   async #touch(named: NamedUpload): Promise<Pending> {
     const upload = await this.#findUpload(named);
     if (upload === undefined) throw noUploadError(named.name);

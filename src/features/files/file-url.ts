@@ -15,6 +15,7 @@ export const fileUrlContract = defineService('scalebus.file-port', {
  */
 export function findFileUrl(rpc: Pick<RpcApi, 'instances'>, ticket: string, name: string): string | undefined {
   const baseUrls = rpc.instances(fileUrlContract.name).flatMap(({ tags }) => tags['url'] ?? []);
+  // Rendezvous hashing spreads the tokens over the nodes.
   const baseUrl = baseUrls[findRendezvous(ticket, baseUrls)];
   return baseUrl === undefined ? undefined : `${baseUrl}/${ticket}/${toBaseName(name)}`;
 }

@@ -23,11 +23,13 @@ export interface FilesCaller {
 
 /** Time for which calls are retried. It is longer than a failover of a stream and of the registry. */
 const retryWindowMs = 30_000;
+/** Call options that tell the RPC layer that this file retries such errors itself. */
 const once = { [retriedByCaller]: isRetryable };
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 
 /**
- * Whether the same call may succeed later. The details `absent` mean that no node serves files, which is not retried.
+ * Whether the same call may succeed later. An error whose `details` is `absent` means that no node serves files, and is
+ * not retried.
  */
 export function isRetryable(error: unknown): boolean {
   return readField(error, 'details') !== 'absent' && isTransient(error);
@@ -45,6 +47,8 @@ export function retryThroughFailover<Result>(
     pause: backoff,
     isIdempotent: true,
     untilMs: () => (untilMs ??= clock.now() + retryWindowMs),
+    // `unknown` means that the attempt may have run, so it is retried only because it is idempotent. `final` is not
+    // retried.
     classify: (error) => (isRetryable(error) ? 'unknown' : 'final'),
     onRetry,
   };

@@ -35,7 +35,9 @@ export interface HubCacheParts {
 interface CacheEntry {
   readonly content: string;
   readonly stream: ContentStream;
+  /** Aborted when the entry is dropped or the cache stops. */
   readonly end: AbortController;
+  /** Notifies waiting readers when `ready` changes or `end` aborts. */
   readonly changes: Listeners<undefined>;
   size: number;
   /**
@@ -94,6 +96,7 @@ export class HubCache {
   async start(): Promise<void> {
     const { streams, clock, logger } = this.#parts;
     for (const name of streams.local?.names().filter((one) => one.startsWith(hubCacheStreamPrefix)) ?? []) {
+      // The name of a stream is `scalebus-file-of-hub.CONTENT.HASH`, where the hash identifies this node.
       const entry = this.#add(name.split('.')[1] ?? '', name);
       try {
         const { size, parts, seal } = await entry.stream.readEnd();
@@ -117,6 +120,7 @@ export class HubCache {
     const { secrets, clock } = this.#parts;
     const ticket = parseSignedToken(text);
     const seal = this.#entries.get(ticket.content)?.seal ?? (await this.#fetchSeal(ticket.content, text, asker));
+    // `majorityMs` is the wall-clock time by the majority of the nodes, so one wrong clock cannot decide the expiry.
     verifySignedToken(secrets, ticket, seal.key, majorityMs(clock));
     this.#use(ticket.content);
     return seal;
@@ -159,6 +163,7 @@ export class HubCache {
    */
   async #fetchSeal(content: string, ticket: string, requester: string): Promise<Seal> {
     const own = this.#lookups.get(requester) ?? 0;
+    // The second half of the total limit is reserved for requesters that have no lookup yet.
     if (
       own >= requesterLookupsMax ||
       (own > 0 && this.#lookupCount >= lookupsMax / 2) ||

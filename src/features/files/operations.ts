@@ -10,14 +10,19 @@ import { endpointInputs as inputs, sha256Field } from './inputs.js';
 import { findOwnFile, listOfTenant, toClusterFile } from './tenant-calls.js';
 import { finishTimeoutMs, wires } from './wires.js';
 
+/** Settings of the operations that read (`view`) and change (`manage`) files. `right` is the required permission. */
 const view = { right: ['view', 'files'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'files'], hasStrictQuery: true, audit: ['name'] } as const;
+/** Adapt a call for a tenant: both add its prefix to the file name, and `ofFile` also removes it from the result. */
 const ofFile = { input: toClusterFile, output: findOwnFile };
 const ofName = { input: toClusterFile, output: unchanged };
 /** Call options with a timeout that is longer than a stream failover. */
 const longTimeout = { timeoutMs: 60_000 };
 
-/** Management operations on files. */
+/**
+ * Management operations on files. Each binds a method of the files service (`wire`) to an HTTP endpoint and a CLI
+ * command. `answer` replaces the default handler, and `commands` names the CLI commands that do the same.
+ */
 export const operations = [
   defineGroup('file', 'store files in the cluster, and sign URLs for devices'),
   defineOperation({

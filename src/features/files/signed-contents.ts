@@ -71,7 +71,7 @@ export class SignedContents {
     const { streams, secrets, clock, access } = this.#parts;
     const ticket = parseSignedToken(text);
     const stream = new ContentStream(streams, contentStreamPrefix + ticket.content);
-    // This node may have been down while the file was removed.
+    // This node may have been down while the file was removed, so drop its definition of the stream in that case.
     await streams.forgetRemoved(stream.name);
     if (!stream.isKnown) return this.#openAtEdge(ticket, { ticket: text, asker: requester });
     const seal = await loadCached(this.#seals, stream.name, async () => {
@@ -79,7 +79,9 @@ export class SignedContents {
       if (found === undefined) throw noContentError();
       return found;
     });
+    // `majorityMs` is the wall-clock time by the majority of the nodes, so one wrong clock cannot decide the expiry.
     verifySignedToken(secrets, ticket, seal.key, majorityMs(clock));
+    // A tenant has a `phase` only while it is not active.
     if (seal.tenant !== undefined && access.findTenant(seal.tenant)?.phase !== undefined) {
       throw new ClusterError('unauthorized', 'the tenant of this file is suspended');
     }
@@ -104,6 +106,8 @@ export class SignedContents {
     const readPart = async (index: number): Promise<Uint8Array> => {
       const isNextPart = lastIndex >= 0 && index !== lastIndex;
       if (isLarge) {
+        // `lastIndex` is -1 before the first read. `isAlone` means that no other reader has read during the current
+        // part.
         isAlone &&= lastIndex < 0 || this.#lastReaders.get(content) === opened;
         this.#lastReaders.set(content, opened);
         if (isNextPart && isAlone) this.#cached.delete(`${content} ${lastIndex}`);
@@ -155,6 +159,7 @@ function loadCached<Value>(
   return value;
 }
 
+/** Replaces the `not-found` error of a stream, so that a client cannot distinguish it from that of an invalid token. */
 function hideStream(error: unknown): never {
   throw readField(error, 'code') === 'not-found' ? noContentError() : error;
 }

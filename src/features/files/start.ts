@@ -39,6 +39,7 @@ export async function start(host: FilesHost): Promise<RunningFiles> {
   const options = host.options.files ?? {};
   const port = await openFilePort(host, options, contents);
   const url = options.url?.replace(/\/$/, '') ?? port?.url;
+  // Announce the base URL in a tag of a service, so that any node can build signed URLs that point to this one.
   const announced = url && rpc.register(fileUrlContract, { url: () => url }, { id: 'node', tags: { url } });
   const catalog = new Catalog(host.api(registry), secrets, (name) => findQuotas(host, name));
   const isInCharge = (): boolean => host.storage !== undefined && host.api(registry).isPresent;

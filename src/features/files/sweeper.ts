@@ -32,6 +32,7 @@ export class Sweeper {
   readonly #parts: SweeperParts;
   readonly #idle = new IdleUploads();
   readonly #ends: readonly (CancelTimer | Unlisten)[];
+  /** Time from which the next sweep is due. 0 means at the next timer tick. */
   #dueAtMs = 0;
   #isSweeping = false;
 
@@ -43,7 +44,7 @@ export class Sweeper {
     ];
   }
 
-  /** Makes the next round read the catalog. */
+  /** Makes the next timer tick run a sweep. */
   wake(): void {
     this.#dueAtMs = 0;
   }

@@ -14,7 +14,10 @@ export function findOwnFile<File extends NamedFile>(file: File, tenant: string):
   return name === undefined ? undefined : { ...file, name };
 }
 
-/** Adapts `list` to a tenant. */
+/**
+ * Adapts the `list` method to a tenant: adds the tenant's prefix to the query, and removes it from the names in the
+ * result.
+ */
 export const listOfTenant: TenantCall<{ readonly prefix?: string }, readonly FileInfo[]> = {
   input: ({ prefix = '' }, tenant) => ({ prefix: readName(tenant, prefix) }),
   output: (files, tenant) => files.flatMap((file) => findOwnFile(file, tenant) ?? []),

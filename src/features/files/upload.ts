@@ -55,6 +55,10 @@ export async function upload(
   }
 }
 
+/**
+ * Sends the source, and returns its size and hash. The first `stored` bytes of a resumed upload are read but not sent,
+ * because the cluster already has them.
+ */
 async function send(
   caller: FilesCaller & { readonly writeBytes?: number },
   { offset: stored, ...named }: NamedUpload & { readonly offset: number },

@@ -111,7 +111,7 @@ export const fileSpaceContract = defineService('scalebus.file-room', {
 /** The last record of a complete content, with its metadata and signing key. Earlier releases write no `tenant`. */
 export type Seal = HubFile & { readonly tenant?: string };
 
-/** Service of the edge nodes, which cache the files of the hub. */
+/** Service of the edge nodes (nodes at a remote site), which cache the files of their hub (the central cluster). */
 export const hubCacheContract = defineService('scalebus.edge-files', {
   version: '1.0.0',
   methods: {

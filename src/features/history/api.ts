@@ -64,6 +64,7 @@ export interface HistoryInfo {
   readonly name: string;
   /** The recorded products. It is missing if the history records all products that no other history lists. */
   readonly products?: readonly string[];
+  /** How long readings are kept. */
   readonly keepMs: number;
   /** How long summaries are kept. A database has no summaries, so there it equals `keepMs`. */
   readonly keepSummariesMs: number;

@@ -13,6 +13,7 @@ export function extend(host: FeatureHost): RecordedHistory {
   return {
     findReader: async (product) => {
       if (nodesOf(host.rpc, historyService).length === 0) return undefined;
+      // A history without a list of products records those of its own tenant.
       const isRecorded = (await history.list()).some(
         ({ name, products }) => products?.includes(product) ?? findTenant(name) === findTenant(product),
       );

@@ -30,6 +30,8 @@ export const history = defineFeature({
     else host.parts.access.hasHistory = () => host.clusterParts.rpc.instances('scalebus.history').length > 0;
   },
   onRunning: (host: FeatureHost<HistoryHostOptions>) => {
+    // A node without the option can still hold the inbox (the stream of incoming reports) of a history that no node
+    // runs.
     if ((host.options.history ?? false) === false) watchOrphanedInbox(host);
   },
 });

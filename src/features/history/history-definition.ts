@@ -43,7 +43,8 @@ export function documentToDefinition(document: ResourceDocument): HistoryDefinit
   if (selectsNodes(document)) {
     throw new ClusterError('invalid-options', 'nodes: every node answers for a history, so remove this field');
   }
-  // The prefix is that of bridges, because a bridge reads the secrets of the database.
+  // Variables in the document have the prefix of bridges, because a bridge writes to the database and reads its
+  // secrets.
   const { products, database, ...given } = readDocument(historyResource, document, { variablePrefix: 'BRIDGE_' });
   if (database !== undefined && tenant !== undefined) {
     throw new ClusterError('invalid-options', 'database: a tenant cannot name a server, so remove this field');

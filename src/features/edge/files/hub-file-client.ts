@@ -2,11 +2,14 @@ import { ClusterError } from '../../../base/errors.js';
 import type { HubAccess } from '../api/hub-files.js';
 import type { HubPort } from '../hub-port.js';
 
-/** Maximum number of parts in flight. More would delay commands on a slow link. */
+/** Maximum number of file chunks in flight. More would delay commands on a slow link. */
 const partsAhead = 2;
 const timeoutMs = 30_000;
 
-/** Creates a client for the files of the hub, which uses the current connection. */
+/**
+ * Creates the client with which an edge downloads files from its hub over the current connection. A file is identified
+ * by the token of its signed URL (`ticket`).
+ */
 export function createHubFileClient(port: HubPort): NonNullable<HubAccess['files']> {
   return {
     describe: async (ticket) => port.client.file({ ticket }, { timeoutMs }).catch(rethrow),

@@ -3,8 +3,8 @@ import { shareOfHeap } from '../../../base/heap-table.js';
 import type { StoppageParts } from '../stoppage.js';
 
 /**
- * Estimated heap size of a position, without its name. A follower's position is larger, because it is a stream
- * consumer.
+ * Estimated heap size of a position (see `EdgePositions`), without its name. A follower's position is larger, because
+ * it is a stream consumer.
  */
 const positionBytes = { log: 512, follower: 8192 } as const;
 /**
@@ -20,15 +20,18 @@ interface EdgeUsage {
   readonly keys: Set<string>;
   /** Streams whose stored followers are already counted in `keys` and `storedBytes`. */
   readonly streams: Set<string>;
+  /** Estimated heap size of the positions that the edge has registered since this node started. */
   bytes: number;
+  /** Estimated heap size of the followers that were already stored in streams. */
   storedBytes: number;
+  /** Whether the warning about the limit has been raised. */
   isReported: boolean;
 }
 
 /**
- * Limits the heap that an edge can fill on its hub with positions, through this node. A stream of the hub keeps a
- * position for each `log` of an edge that writes to it, and for each `follower`, by which an edge copies that stream.
- * The edge chooses their names, so it could create any number.
+ * Limits the heap that an edge can fill on its hub with positions, through this node. A position records how far
+ * records have been copied. A stream of the hub keeps one for each `log` of an edge that writes to it, and for each
+ * `follower`, by which an edge copies that stream. The edge chooses their names, so it could create any number.
  *
  * A stream cannot evict a position, or it would store records twice. So new positions are refused, and the edge keeps
  * their records.

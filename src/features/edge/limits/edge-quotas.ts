@@ -35,6 +35,7 @@ export interface EdgeQuotas {
  */
 export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
   const codec = payer.quotas.messageBytesMax === undefined ? undefined : createMsgpackCodec();
+  // Without a size quota the size is not needed, so the value is not encoded.
   const sizeOf = (value: unknown): number =>
     codec === undefined ? 0 : (findDecodedSize(value) ?? codec.encode(value).length);
   return {

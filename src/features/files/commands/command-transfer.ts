@@ -7,8 +7,9 @@ import type { FilesCaller } from '../files-caller.js';
 import { filesService, partBytes } from '../wires.js';
 
 /**
- * Creates the `FilesCaller` of a CLI command. With a login it writes smaller chunks, because the console accepts bodies
- * of only 1 MiB, and the bytes are sent in Base64. Rejects if no node stores files.
+ * Creates the `FilesCaller` through which a CLI command calls the files service. A command that uses a login goes
+ * through the console's HTTP API, which accepts bodies of only 1 MiB and takes the bytes in Base64, so `writeBytes`
+ * makes it write smaller chunks. Rejects if no node stores files.
  */
 export async function createCaller(work: GuestCommandRuntime): Promise<FilesCaller & { readonly writeBytes?: number }> {
   await work.require(filesService);

@@ -27,6 +27,7 @@ export async function putFile(
     if (resume && size === undefined && sha256 === undefined) {
       throw optionError('--sha256', 'give it to resume a pipe', sha256);
     }
+    // A resumable upload is identified by its hash, so compute that first.
     const hash = resume && sha256 === undefined ? await hashChunks(work, createReadStream(path), size ?? 0) : undefined;
     const options = { size, sha256: sha256 ?? hash?.digest('hex'), resume, onProgress: showBytes(work, 'sent', size) };
     const file = await upload(caller, name, createReadStream(path), withoutUndefined(options));

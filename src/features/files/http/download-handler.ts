@@ -30,7 +30,10 @@ const stallMs = 300_000;
 const securityHeaders = { 'x-content-type-options': 'nosniff', 'cache-control': 'private, no-cache' };
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = { 'not-found': 404, unauthorized: 403 };
 
-/** Serves GET and HEAD requests for signed URLs, `/TICKET/NAME`. */
+/**
+ * Serves GET and HEAD requests for signed URLs, `/TOKEN/NAME`. The token (`ticket`) grants access to a *content*: the
+ * bytes of one version of a file, stored in parts of a fixed size. `source` identifies the client's address.
+ */
 export class DownloadHandler {
   readonly #parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
   readonly #contents: SignedContents;
@@ -67,7 +70,7 @@ export class DownloadHandler {
       // Use the last two segments, because a proxy may leave its own path prefix before the token.
       const [ticket = '', name = ''] = (url.split('?')[0] ?? '').split('/').slice(-2);
       const content = await this.#contents.open(ticket, source);
-      // Tasmota also tries variants of the given name, and must not get this file for them.
+      // Tasmota, a device firmware, also tries variants of the name in the URL, and must not get this file for them.
       if (name.replaceAll(/%2b/gi, '+') !== content.name) throw noContentError();
       await this.#withSlot(source, () => {
         onAdmitted();

@@ -71,6 +71,7 @@ export async function openFilePort(
   }
 }
 
+/** Creates a listener that wraps connections in TLS, and reloads the certificates when their files change. */
 async function secure(
   { parts }: FeatureHost,
   tls: NonNullable<PortOptions['tls']>,
@@ -124,6 +125,7 @@ class FileServer {
   #markUnauthenticated(client: Client, stream: Duplex): void {
     if (stream.destroyed) return;
     client.stranger ??= this.#unauthenticated.enter({ remote: client.remote, drop: () => stream.destroy() });
+    // No entry means that the limit has refused the connection.
     if (client.stranger === undefined) stream.destroy();
   }
 

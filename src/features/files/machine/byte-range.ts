@@ -22,9 +22,11 @@ export function chooseRange(method: string, headers: RangeHeaders, size: number,
   return (usesRange ? findRange(headers.range ?? '', size) : undefined) ?? { status: 200, start: 0, end: size };
 }
 
+/** Parses a single byte range. Returns `undefined` if the header is to be ignored. */
 function findRange(header: string, size: number): RangeChoice | undefined {
   const [, first = '', last = ''] = /^bytes=[ \t]*(\d*)-(\d*)$/i.exec(header) ?? [];
   if (first + last === '') return undefined;
+  // A suffix range, `bytes=-N`, selects the last N bytes.
   if (first === '') {
     if (Number(last) === 0) return { status: 416 };
     return size === 0 ? undefined : { status: 206, start: Math.max(0, size - Number(last)), end: size };

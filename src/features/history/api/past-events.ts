@@ -1,4 +1,9 @@
 /**
+ * Exports for rules that run over the history. Unlike `node.history`, the RPC methods in `historyWires` return batches
+ * with their completeness notes, and can be restricted to a device scope and a tenant.
+ */
+
+/**
  * Exports for rules that run over the history. Unlike `node.history`, these RPC methods return batches with their
  * completeness notes, and can be restricted to a device scope and a tenant.
  */

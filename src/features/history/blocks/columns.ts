@@ -19,6 +19,7 @@ interface OpenColumn {
   readonly property: string;
   readonly timesMs: number[];
   readonly values: HistoryValue[];
+  /** False once a time was added out of order or twice. The column must then be sorted and deduplicated. */
   isRising: boolean;
 }
 

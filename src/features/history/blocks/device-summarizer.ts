@@ -19,6 +19,7 @@ interface OpenSummaries extends DeviceSummaries {
 export function hoursSuffice(query: DeviceQuery, fromMs: number, toMs: number): boolean {
   const cuts = (timeMs: number): boolean => timeMs > fromMs && timeMs < toMs && timeMs % hourMs !== 0;
   if (cuts(query.fromMs) || cuts(query.toMs)) return false;
+  // `startsMs` has the start time of each period.
   const { startsMs } = query;
   for (let at = countBefore(startsMs, fromMs); at < startsMs.length && (startsMs[at] ?? 0) < toMs; at += 1) {
     if (cuts(startsMs[at] ?? 0)) return false;
@@ -72,7 +73,10 @@ export class DeviceSummarizer {
     }
   }
 
-  /** Adds a block of hourly summaries. Each hour is attributed as a whole to the period of its first reading. */
+  /**
+   * Adds a block of hourly summaries, and yields between time slices. Each hour is attributed as a whole to the period
+   * of its first reading (`firstsMs`).
+   */
   *addHours(block: Uint8Array): Sliced<void> {
     const isFull = countSteps(columnsPerSlice);
     const { properties, aggregates, startsMs, toMs } = this.#query;
@@ -98,6 +102,7 @@ export class DeviceSummarizer {
     this.#columns.clear();
     this.#summaries = 0;
     for (const { property, summaries } of this.#query.aggregates.includes('increase') ? items : []) {
+      // `numbers` counts the numeric readings of a summary.
       const last = summaries.findLast(({ numbers }) => numbers > 0);
       if (last !== undefined) this.#meters.set(property, last.lastNumber);
     }

@@ -38,7 +38,8 @@ export interface HourColumn {
 
 /**
  * An `HourColumn` as parallel lists, one per summary field, with one item per hour. A field that was not decoded is
- * `undefined`.
+ * `undefined`. `increases` is the consumption that a meter has counted. `firstNumbers` and `lastNumbers` are the first
+ * and last numeric readings, which differ from `firsts` and `lasts` if an hour also has strings.
  */
 export interface HourLists {
   readonly property: string;
@@ -55,7 +56,9 @@ export interface HourLists {
 
 type Field = readonly HistoryValue[] | undefined;
 
-/** Number of columns to process between two pauses. That many take a few milliseconds. */
+/**
+ * Number of columns in one time slice, after which a generator yields to other work. That many take a few milliseconds.
+ */
 export const columnsPerSlice = 256;
 
 /**
@@ -116,6 +119,7 @@ export function encodeCompleteHours(columns: readonly Column[]): Uint8Array | un
   return endBlock(writer);
 }
 
+/** Whether any hour has more than `shortHourReadingsMax` readings. */
 function hasLongHour({ timesMs }: Column): boolean {
   return timesMs.some((timeMs, at) => (timesMs[at + shortHourReadingsMax] ?? Infinity) < endOfHour(timeMs));
 }
@@ -233,6 +237,7 @@ function joinByHour(parts: readonly Summary[]): Summary[] {
  * their readings.
  */
 function joinOverlapping(earlier: Summary, later: Summary): void {
+  // `numbers` counts the numeric readings of a summary.
   const { last, lastMs, lastNumber, increase, numbers } = earlier;
   joinSummaries(earlier, later);
   if (lastMs > later.lastMs) Object.assign(earlier, numbers > 0 ? { last, lastMs, lastNumber } : { last, lastMs });
@@ -402,6 +407,7 @@ function readLists(
   };
   const { mins, maxes, sums, increases, firsts, lasts } = derives ? deriveFields(stored, counts) : stored;
   const mixed = listMixed(times);
+  // The first and the last number of each hour that has both strings and numbers, in pairs.
   const ends = readField(2 * mixed.length, needs('increase'));
   checkEnd(part);
   const lists = {

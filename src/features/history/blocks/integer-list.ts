@@ -39,6 +39,8 @@ export function writeIntegers(writer: ByteWriter, integers: Float64Array, count:
     const integer = integers[at] ?? 0;
     integers[at] = integer < 0 ? -2 * integer - 1 : 2 * integer;
   }
+  // The header packs the divisor with the order, the number of delta rounds. The first `order` integers are not
+  // differences of that order and may be large, so they are written outside the groups.
   writer.varint(divisor * 4 + order);
   for (let at = 0; at < order; at += 1) writer.varint(integers[at] ?? 0);
   for (let at = order; at < count; at += groupLength) {
@@ -51,6 +53,7 @@ export function readIntegers(reader: ByteReader, count: number, scale: number): 
   const head = reader.varint();
   const order = head % 4;
   const divisor = (head - order) / 4;
+  // Each group takes at least one byte, which bounds a plausible `count`.
   if (order > Math.min(2, count) || divisor === 0 || count > reader.remaining * groupLength) reader.fail();
   if (!reader.ok) return [];
   const integers = createDoubles(count);
@@ -122,6 +125,7 @@ function widthOf(integer: number): number {
   return integer < 2 ** 32 ? 32 - Math.clz32(integer) : 64 - Math.clz32(integer / 2 ** 32);
 }
 
+/** Writes one byte with the bit width of the group, and then each integer in that many bits, lowest bit first. */
 function writeGroup(writer: ByteWriter, integers: Float64Array, start: number, end: number): void {
   let largest = 0;
   for (let index = start; index < end; index += 1) largest = Math.max(largest, integers[index] ?? 0);

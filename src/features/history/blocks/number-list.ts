@@ -98,6 +98,7 @@ export function findScale(values: readonly unknown[]): number | undefined {
   return scales[decimals];
 }
 
+/** Whether a number survives scaling to an integer and back. -0 does not, because it would lose its sign. */
 function fits(number: number, scale: number, isSingle: boolean): boolean {
   const integer = Math.round(number * scale);
   const back = isSingle ? Math.fround(integer / scale) : integer / scale;
@@ -114,6 +115,7 @@ function countDecimals(number: number, decimalsMin: number, isSingle: boolean): 
   return decimals;
 }
 
+/** An encoding of a list and its estimated size. `decimals` is `scales.length` if all numbers are written as floats. */
 interface Form {
   readonly decimals: number;
   readonly isSingle: boolean;
@@ -167,6 +169,7 @@ function writeFloats(writer: ByteWriter, numbers: readonly number[]): void {
     let end = 8;
     while (start < end && float.getUint8(start) === floatBefore[start]) start += 1;
     while (start < end && float.getUint8(end - 1) === floatBefore[end - 1]) end -= 1;
+    // One byte gives the range of the bytes that differ: the start in its high half, and the end in its low half.
     writer.u8(start * 16 + end);
     for (let at = start; at < end; at += 1) {
       writer.u8(float.getUint8(at) ^ (floatBefore[at] ?? 0));

@@ -20,6 +20,7 @@ export function encodeReadings(columns: readonly Column[]): Uint8Array {
     writeString(writer, property);
     const start = writer.beginBlock();
     writer.varint(timesMs.length);
+    // A column that does not have all times lists the indexes of its own.
     if (timesMs.length < allMs.length) {
       writeNumbers(
         writer,

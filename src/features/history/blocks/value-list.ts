@@ -8,6 +8,7 @@ import { readStrings, writeStrings } from './string-list.js';
 const onlyNumbers = 0;
 const mixed = 1;
 
+/** Stored type codes. `text` is a string, and `long` a bigint. */
 const types = { false: 0, true: 1, number: 2, text: 3, long: 4 } as const;
 
 /**

@@ -14,7 +14,9 @@ type Batches = AsyncIterable<readonly HistoryPoint[]>;
 /** Path and format options of an export. */
 export interface ExportFile {
   readonly path: string;
+  /** Whether a CSV file has one column per property, instead of one row per reading. */
   readonly wide: boolean;
+  /** Whether a CSV file has times with the offset of `zone`, instead of in UTC. */
   readonly localTimes: boolean;
   readonly zone: string | undefined;
 }

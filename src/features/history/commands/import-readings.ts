@@ -21,12 +21,13 @@ export interface ImportFlags extends FileOptions {
 
 interface RowError {
   readonly line: number;
+  /** The error message. */
   readonly fault: string;
 }
 
 /**
- * Limit of a batch, as measured by `weighPoint`. With a login, a batch is the body of one HTTP request, whose size is
- * limited, and a character can take three bytes.
+ * Limit of a batch, as measured by `weighPoint`, which estimates the characters of a point. With a login, a batch is
+ * the body of one HTTP request, whose size is limited, and a character can take three bytes.
  */
 const batchWeightMax = 200_000;
 /** Maximum number of row errors that are printed. One wrong flag can make every row invalid. */
@@ -45,8 +46,10 @@ export async function importReadings(
     throw new ClusterError(code, escapeControls(`${path}: ${withoutCode(errorText(cause))}`), { cause });
   };
   const handle = await open(path).catch(throwWithPath);
+  // `skipsFaults` makes the node store the valid points, and return the errors of the others.
   const run = new Import(work, path, (points) => write({ points, dryRun, skipsFaults: true, source: basename(path) }));
   const progress = createProgress(work.terminal);
+  // The survey is a first pass over the file, which detects its formats.
   const onSurvey = (line: number): void => progress(() => `checking the file, at line ${line}`);
   try {
     const file = await openReadingsFile(handle, { ...flags, onSurvey });
@@ -79,6 +82,7 @@ class Import {
   readonly #work: CommandRuntime;
   readonly #path: string;
   readonly #write: (points: readonly HistoryPoint[]) => Promise<WriteResult>;
+  /** Detects names and values that look like misspellings of earlier ones. */
   readonly #spellings = new Spellings();
   /** Warnings by product name. They are printed and removed at the product's first row. */
   readonly #warnings = new Map<string, readonly string[]>();
@@ -96,6 +100,7 @@ class Import {
     const { terminal } = this.#work;
     const meanings = file.columns.flatMap(({ title, role }) => {
       if (role === 'unused') return [];
+      // The role is what the column is used for. Show it only if the title does not already say it.
       return role === title.replace('_', '') ? title : `${title} (${role})`.trim();
     });
     terminal.note(escapeControls(`columns: ${meanings.join(', ')}`));
@@ -111,6 +116,7 @@ class Import {
         if (this.#weight >= batchWeightMax || this.#rowErrors.length >= shownErrorsMax) await this.#send();
       }
       const share = file.progressAt(rows.at(-1)?.line ?? 0);
+      // A pipe has no size, so its fraction is not finite and is omitted.
       progress(
         () => `${this.counts.readings} readings${share <= 1 ? `, ${Math.floor(share * 100)}% of the file` : ''}`,
       );

@@ -25,6 +25,7 @@ const chunkBytes = 65_536;
  * rewound, so that part stays in memory until the last pass, which imports the rows.
  */
 const pipeSurveyLength = 64_000_000;
+/** Roles of the columns whose cells may be numeric readings. The role of a column says what it is used for. */
 const rolesOfValues: ReadonlySet<string> = new Set(['reading', ...valueRoles.filter((role) => role !== 'text')]);
 
 /**
@@ -49,6 +50,7 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
   }
   let readBytes = 0;
   const bufferedChunks = new Map([[0, Promise.resolve(first)]]);
+  // The file is read in several passes. Chunks of a pipe are buffered for the next pass, and released in the last.
   const readPipe = (position: number, pass: Pass): Promise<Uint8Array> => {
     const reading = bufferedChunks.get(position) ?? readAt(null, chunkBytes).then((chunk) => chunk.slice());
     if (pass === 'last') bufferedChunks.delete(position);
@@ -65,11 +67,13 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
     }
   }
   if (isWorkbook(first)) return openWorkbook(await buffer(readChunks('last')), { ...options, delimiter: ',' });
+  // 0x1f 0x8b is the magic number of gzip.
   const read = first[0] === 0x1f && first[1] === 0x8b ? (pass: Pass) => gunzip(readChunks(pass)) : readChunks;
   const surveyLength = stats.isFile() ? Infinity : pipeSurveyLength;
   return { ...(await readCsv({ read, surveyLength }, options)), progressAt: () => readBytes / size };
 }
 
+/** Converts the sheet of an Excel workbook to CSV in memory, and opens that like any CSV file. */
 async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<OpenedFile> {
   const findHeaderOf = (all: SheetRows): Header | undefined =>
     findHeader(bytesToText(sheetToCsv(all.slice(0, headLines))), options);

@@ -18,6 +18,7 @@ import { openZone } from '../query/time-text.js';
 
 /** Lag of the store above which a note is printed. */
 const lagMsMax = 10_000;
+/** Maximum width to which a table column is padded. Longer cells are not cut. */
 const widthMax = 40;
 
 /**

@@ -24,6 +24,7 @@ import { digestOf, escapeText, readNumber, readText, valueToCells } from './rows
 const weekMs = 604_800_000;
 /** Maximum number of weeks in one insert. The server rejects an insert that touches more than 100 partitions. */
 const weeksPerInsertMax = 64;
+/** Pause before a removal is checked again. */
 const pollMs = 200;
 
 /**
@@ -31,6 +32,7 @@ const pollMs = 200;
  * has.
  */
 export class ClickHouse implements HistoryDatabase {
+  /** This database can compute the aggregate `increase`, the consumption of a meter. */
   readonly countsMeters = true;
   /** Large, because a mutation rewrites whole parts, and so costs the same for one device as for many. */
   readonly devicesPerRemovalMax = 1000;
@@ -68,6 +70,7 @@ export class ClickHouse implements HistoryDatabase {
     );
   }
 
+  /** Runs one step of deleting the rows of devices. Resolves with the devices that need another step. */
   async remove(devices: readonly string[]): Promise<readonly string[]> {
     const { tables, clock } = this.#config;
     const where = oneOf('device', devices);
@@ -76,6 +79,7 @@ export class ClickHouse implements HistoryDatabase {
     return remaining;
   }
 
+  /** Runs one step of deleting a range of readings. Resolves with true if none are left. */
   async removeRange({ device, ...range }: DeviceRange): Promise<boolean> {
     const { tables, clock } = this.#config;
     const remaining = await this.#remove(tables.readings, selectReadings({ ...range, devices: [device] }));
@@ -103,6 +107,10 @@ export class ClickHouse implements HistoryDatabase {
     return [...(await list(this.#readings)), ...(await list(this.#entries))];
   }
 
+  /**
+   * Computes the statistics of each device, property and period. `needsEnds` adds the first and last reading, and
+   * `needsIncrease` the consumption of a meter, for which a drop counts as a reset to 0.
+   */
   summarize(filter: SummaryFilter): Promise<readonly Row[]> {
     const { originMs, everyMs, needsEnds, needsIncrease, limit } = filter;
     const counts = "type != 'text'";

@@ -115,10 +115,13 @@ async function beginRemovals(
   const begun: string[] = [];
   for (const device of removed) {
     if (!held.has(device)) begun.push(device);
+    // The device already has a pending removal. `renew` restarts it, or returns false if that is not possible now.
     else if (!held.renew(device)) waiting.add(device);
   }
   if (begun.length > 0) await removals.request(begun, waitMs);
   for (const device of begun) {
+    // `finish` forgets a removal that has completed. One that still blocks its device becomes pending, if `add` accepts
+    // it.
     removals.finish(device);
     if (removals.findBlockReason(device) === undefined) continue;
     held.add(device);
@@ -146,6 +149,8 @@ function splitChanges(
     const devices = devicesOf(data);
     let reason = waiting.get(key);
     for (const device of devices) {
+      // A removal may proceed unless it must wait in the queue. Rows need no further check if they can be held under
+      // their own key. Once a message waits, all later ones with its key wait too, which preserves their order.
       const passes = 'removed' in data ? !waitingRemovals.has(device) : device === key && held.canHold(device);
       if (!passes) reason ??= held.has(device) ? heldReason : removals.findBlockReason(device);
     }
@@ -169,6 +174,7 @@ function startExpiry(
     if (isRunning) return;
     isRunning = true;
     try {
+      // `cautiousMs` is a wall-clock time that is safe for deletion, even if this node's clock is ahead.
       await database.expire(Math.max(0, Math.floor(cautiousMs(clock) - findKeepMs())));
       onExpiry(undefined);
     } catch (error) {

@@ -19,6 +19,7 @@ export const databaseLimits = {
   rowsMax: 50_000,
   /** Maximum number of raw readings that the node aggregates itself, in cases where the database would not be exact. */
   readingsMax: 5_000_000,
+  // Maximum number of device names in one listing.
   namesMax: 1_000_000,
 } as const;
 
@@ -75,6 +76,7 @@ export class DatabaseReader {
     if (names.size > namesMax) {
       throw new ClusterError('too-large', `the history has more than ${namesMax} devices: name a product`);
     }
+    // Entries that belong to no device are stored with an empty name.
     names.delete('');
     yield this.#withoutRemoved([...names]).toSorted();
   }
@@ -82,6 +84,7 @@ export class DatabaseReader {
   async *summarize(given: StoreQuery): AsyncIterable<readonly DeviceSummaries[]> {
     const query = { ...given, devices: this.#withoutRemoved(given.devices) };
     const { groupsAtOnce, devicesAtOnce } = databaseLimits;
+    // `startsMs` has the start of each period. An empty list of properties selects nothing.
     const stretches = query.properties?.length === 0 ? [] : toStretches(query, groupsAtOnce);
     const step = Math.max(1, Math.min(devicesAtOnce, Math.floor(groupsAtOnce / query.startsMs.length)));
     let at = 0;
@@ -170,6 +173,7 @@ export class DatabaseReader {
     return !this.#countsMeters && aggregates.includes('increase');
   }
 
+  /** Whether the database's summary can be used as it is. `numbers` is the row's count of numeric readings. */
   #isExact(row: Row, query: StoreQuery): boolean {
     return isExactRow(row) && (!this.#needsAllNumbersRaw(query) || readNumber(row['numbers']) === 0);
   }
@@ -240,6 +244,7 @@ export class DatabaseReader {
     const middleMs = stretch.originMs + count * stretch.everyMs;
     await this.#summarize(query, { ...stretch, count, toMs: middleMs }, found);
     const held = [...found.values()].flatMap((properties) => Array.from(properties.values()));
+    // Throws `too-large` before the collected summaries can fill the heap.
     checkResultCost({ periods: held.reduce((sum, { size }) => sum + size, 0), series: 1, aggregates: 1 });
     const rest = { first: stretch.first + count, count: stretch.count - count, originMs: middleMs, fromMs: middleMs };
     return this.#summarize(query, { ...stretch, ...rest }, found);

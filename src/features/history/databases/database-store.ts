@@ -48,6 +48,7 @@ const messageBytesMax = 65_536;
 export class DatabaseStore implements HistoryStore {
   readonly #parts: DatabaseStoreParts;
   #prepared: Promise<void> | undefined;
+  /** The last reported time before which the database has all reports. It never moves back. */
   #completeUntilMs = 0;
 
   constructor(parts: DatabaseStoreParts) {
@@ -60,6 +61,7 @@ export class DatabaseStore implements HistoryStore {
    */
   async catchUp(): Promise<StoreCompleteness> {
     const { clock, bridge } = this.#parts;
+    // `majorityMs` is the wall-clock time by the majority of the nodes, so one wrong clock does not affect it.
     const requestedMs = Math.floor(majorityMs(clock));
     // Messages are keyed by device, and only a removal blocks a key, so the waiting keys are the devices being removed.
     const { untilMs: sentUntilMs, waitingKeys: removed } = await bridge.awaitSent(catchUpMs);
@@ -170,6 +172,9 @@ export class DatabaseStore implements HistoryStore {
     return { ...range, fromMs, toMs: Math.ceil(Math.min(range.toMs, readingLimits.timeMsMax)) };
   }
 
+  /**
+   * `promised` is the result of `catchUp` for this query. The reader omits the devices that it lists as being removed.
+   */
   #read(cancel: CancelToken, promised: StoreCompleteness | undefined): DatabaseReader {
     return new DatabaseReader(
       this.#runStatement,
@@ -200,6 +205,7 @@ export class DatabaseStore implements HistoryStore {
 
 function cutIntoMessages(points: readonly HistoryPoint[]): HistoryPoint[][] {
   const messages: HistoryPoint[][] = [];
+  // `Infinity` makes the first point start a message.
   let bytes = Infinity;
   for (const point of points) {
     if (bytes >= messageBytesMax) {
@@ -214,6 +220,7 @@ function cutIntoMessages(points: readonly HistoryPoint[]): HistoryPoint[][] {
   return messages;
 }
 
+/** Returns notes on why reports may be missing from the database. `trouble` is the bridge's current error. */
 function describeMissing({ name, state, trouble, counters, intake }: BridgeInfo, isBehind: boolean): string[] {
   const notes: string[] = [];
   if (isBehind) {

@@ -14,6 +14,7 @@ import type { Removals } from './removals.js';
 
 /** Dependencies of `HeldDevices`. They outlive any one link to the database. */
 export interface HoldingParts {
+  /** The pending removals by device (`all`), and the queue with whose position they are stored (`owner`). */
   readonly pending: PendingRemovals;
   readonly held: HeldChanges;
   /**
@@ -194,6 +195,7 @@ export class HeldDevices {
     this.#checkOpen();
     const known = this.#streamId;
     this.#streamId = id;
+    // Report once that the stream was removed, or was replaced by one with a different id.
     if (known !== '' && (id === '' || id !== (known ?? id))) onLoss('was removed', holding);
     const behind = listBefore(first);
     if (behind.length === 0) return;
@@ -210,6 +212,7 @@ export class HeldDevices {
     const removals = this.#removals;
     const requested: string[] = [];
     const ended: string[] = [];
+    // `isSkipped` marks a removal that was abandoned. It has ended as soon as no statement for it is running.
     for (const [device, { isSkipped }] of this.#parts.pending.all) {
       if (this.#writing.has(device)) continue;
       if (isSkipped) removals.abandon(device);
@@ -273,6 +276,7 @@ export class HeldDevices {
     const next = await held.readNext();
     await this.#appending;
     this.#checkOpen();
+    // A `from` of 0 means that the device has no held changes, so it needs nothing from the stream.
     const needed = Math.min(next, ...Array.from(pending.all.values(), ({ from }) => from || next));
     await pending.owner.save();
     await held.trim(needed);

@@ -50,6 +50,7 @@ export interface SummaryFilter extends ReadingFilter {
    * for the times.
    */
   readonly needsEnds: boolean;
+  /** Whether the column `increase`, the consumption that a meter has counted, is needed. */
   readonly needsIncrease: boolean;
 }
 
@@ -65,7 +66,7 @@ export interface EntryFilter extends Window {
  * a deadline.
  */
 export interface HistoryDatabase {
-  /** Whether `summarize` can compute the column `increase`. */
+  /** Whether `summarize` can compute the column `increase`, the consumption that a meter has counted. */
   readonly countsMeters: boolean;
   /** Maximum number of devices in one call of `remove`. */
   readonly devicesPerRemovalMax: number;

@@ -43,13 +43,14 @@ export class HttpDatabase {
     return response.text;
   }
 
-  /** Sends rows, with the result that `HistoryDatabase.write` specifies. */
+  /** Sends rows. Resolves with a refusal if the server rejects them, and with `undefined` on success. */
   async insert(request: DatabaseRequest): Promise<Refusal | undefined> {
     const response = await this.#post(request);
     if (response.status < 300) return undefined;
     const wallMs = this.#config.clock.wallMs();
     const refusal = toRefusal(response, wallMs);
-    // All rows have the same form, so an unclear error is unlikely to be caused by one of them.
+    // `unclear` means that the response does not say whether a row or the server is to blame. All rows have the same
+    // form, so assume the server.
     if (refusal.kind === 'unclear') throw toError(response, wallMs);
     return refusal;
   }

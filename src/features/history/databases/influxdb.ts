@@ -78,9 +78,9 @@ export class InfluxDb implements HistoryDatabase {
   }
 
   /**
-   * Deletes old points, and pauses writes meanwhile, though not long enough to fail their batch. A `DELETE` drops empty
-   * series from the index. InfluxDB 1.6 also drops a series whose first point is being written, and then hides that
-   * point until the next one arrives.
+   * Deletes old points. Writes are paused meanwhile, but for at most a third of their timeout. They are paused because
+   * a `DELETE` drops empty series from the index, and InfluxDB 1.6 also drops a series whose first point is being
+   * written. It then hides that point until the next one arrives.
    */
   expire(beforeMs: number): Promise<void> {
     const { clock, timeoutMs } = this.#config;
@@ -107,6 +107,7 @@ export class InfluxDb implements HistoryDatabase {
         `SELECT ${columns.join()} FROM "${this.#tables.readings}" WHERE ${selectReadings(filter)}${condition} ${groups}`,
       );
     };
+    // `needsEnds` requests the first and last reading of each period.
     const cells = needsEnds ? ['type', 'number', 'text'] : [];
     const ends = cells.map((cell) => `first("${cell}") AS first_${cell}, last("${cell}") AS last_${cell}`);
     const counts = 'count(ms) AS readings, min(ms) AS first_ms, max(ms) AS last_ms';
@@ -120,6 +121,8 @@ export class InfluxDb implements HistoryDatabase {
     const byKey = new Map(small.map((row) => [keyOf(row), row]));
     const join = (row: Row): Row => {
       const period = Math.floor((readNumber(row['time']) - originMs) / everyMs);
+      // `numbers: 1` makes `isExactRow` check the minimum and maximum. An inexact row keeps it, so that the caller
+      // aggregates the raw readings instead.
       const rough = { ...row, period, numbers: 1 };
       return isExactRow(rough) ? { ...rough, numbers: 0, ...byKey.get(keyOf(row)) } : rough;
     };
@@ -188,6 +191,7 @@ function listOf(value: unknown, name: string): readonly unknown[] {
   return Array.isArray(list) ? list : [];
 }
 
+/** Converts the placeholder `noDevice` back to an empty device name. */
 function withDevice(row: Row): Row {
   return row['device'] === noDevice ? { ...row, device: '' } : row;
 }

@@ -1,3 +1,8 @@
+/**
+ * The options of a history that is stored in an external database. A `lateSecret` field may refer to a secret, which is
+ * resolved only when it is used. Reports reach the database through the queue of a bridge.
+ */
+
 import type { Resolved } from '../../../config/field.js';
 import { boolean, choice, count, duration, either, fields, lateSecret, size, text } from '../../../config/kinds.js';
 

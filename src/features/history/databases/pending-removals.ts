@@ -48,10 +48,14 @@ export class PendingRemovals implements ConnectorState {
     return [...this.all.keys()];
   }
 
+  /** The queue that stores this state. It is known once `load` has run. */
   get owner(): ConnectorStateOwner {
     return must(this.#owner, 'the part of a bridge that has a link');
   }
 
+  /**
+   * Restores the stored removals. If `isOutdated`, an earlier release has run the queue since, so they are abandoned.
+   */
   load(stored: unknown, owner: ConnectorStateOwner, isOutdated: boolean): void {
     const list = stored ?? [];
     if (!Array.isArray(list) || !list.every(isStoredRemoval)) {

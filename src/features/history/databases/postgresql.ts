@@ -75,6 +75,7 @@ const rowErrorStates = /^(?:2[23]...|54000)$/;
  * Hypertables expire by dropping chunks instead.
  */
 class Postgresql implements HistoryDatabase {
+  /** This database can compute the aggregate `increase`, the consumption of a meter. */
   readonly countsMeters = true;
   /** One device per call, so that a device whose rows are locked or protected does not block others. */
   readonly devicesPerRemovalMax = 1;
@@ -142,6 +143,7 @@ class Postgresql implements HistoryDatabase {
 
   async expire(beforeMs: number): Promise<void> {
     const before = timeToText(beforeMs);
+    // This query returns a row only if TimescaleDB is installed.
     const [timescale] = await this.#run(timescaleSql);
     for (const table of [this.#readings, this.#entries]) {
       const hypertableSql = `SELECT 1 FROM timescaledb_information.hypertables WHERE format('%I.%I', hypertable_schema, hypertable_name)::regclass = $1::regclass`;
@@ -173,6 +175,10 @@ class Postgresql implements HistoryDatabase {
     return [...(await list(this.#readings)), ...(await list(this.#entries))];
   }
 
+  /**
+   * Computes the statistics of each device, property and period. `needsEnds` adds the first and last reading, and
+   * `needsIncrease` the consumption of a meter, for which a drop counts as a reset to 0.
+   */
   summarize(filter: SummaryFilter): Promise<readonly Row[]> {
     const { originMs, everyMs, needsEnds, needsIncrease, limit } = filter;
     const { where, values } = selectReadings(filter);
@@ -184,6 +190,8 @@ class Postgresql implements HistoryDatabase {
       'count(*) AS readings, min(time) AS first_time, max(time) AS last_time',
       'count(number) AS numbers, min(number) AS low, max(number) AS high, sum(small) AS total',
     ];
+    // The grouping finds only the times of the first and last readings. Each lookup is a join that fetches the values
+    // at one of those times.
     const lookups: (readonly [name: string, columns: string])[] = [];
     if (needsEnds) {
       for (const end of ['first', 'last']) {

@@ -22,9 +22,11 @@ export async function* readByTime<Item extends { readonly timeMs: number }>(
       if (items.length > 0) yield items;
       [fromMs, spanMs] = [toMs, spanMs * 8];
     } else if (firstMs < lastMs) {
+      // The limit may have cut off items of the last millisecond, so the next batch reads that millisecond again.
       yield items.filter(({ timeMs }) => timeMs < lastMs);
       [fromMs, spanMs] = [lastMs, 2 * (lastMs - firstMs)];
     } else {
+      // The whole batch has one timestamp, so read that millisecond with a higher limit.
       const all = await read({ fromMs: lastMs, toMs: lastMs + 1, limit: sameTimeMax + 1 });
       if (all.length > sameTimeMax) {
         throw new ClusterError(

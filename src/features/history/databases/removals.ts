@@ -167,6 +167,7 @@ export class Removals {
       removal.fault = errorMessage;
       if (errorMessage !== undefined) removal.dueMs = clock.now() + retryDelayMs(backoff, removal.failures);
       removal.failures = errorMessage === undefined ? 0 : removal.failures + 1;
+      // Reinsert the removal, which moves it to the end of the round-robin order.
       this.#all.delete(device);
       this.#all.set(device, removal);
     }

@@ -76,8 +76,10 @@ export function isExactRow(row: Row): boolean {
 }
 
 /**
- * Reads `readings`, `first_ms`, `last_ms`, `numbers`, `low`, `high` and `total`. If present, it also reads the value
- * cells with the prefixes `first_` and `last_`, and `meter_first`, `meter_last` and `increase`.
+ * Reads the summary of one period. `readings` counts all its readings and `numbers` the numeric ones, whose minimum,
+ * maximum and sum are `low`, `high` and `total`. Optional columns have its first and last value (prefixes `first_` and
+ * `last_`), its first and last number (`meter_first` and `meter_last`), and a meter's consumption (`increase`). Fields
+ * whose columns are missing are 0.
  */
 export function rowToSummary(row: Row): Summary {
   const numbers = readNumber(row['numbers']);

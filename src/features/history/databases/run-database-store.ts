@@ -74,6 +74,7 @@ export async function checkDatabase(definition: HistoryDefinition, clock: Clock)
 export async function runDatabaseStore(host: FeatureHost, context: StoreContext): Promise<RunningStore> {
   const { name, settings } = context;
   const { clock } = host.parts;
+  // Converts device events to the rows to store.
   const intake = openIntake(host, context);
   const times = new OwnTimes();
   const toChange = ({ event: { topic, value }, timeMs, id }: BridgeMessage): Change =>
@@ -85,14 +86,18 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const open = await systems[settingsOf(context).type].load();
   let expiryError: unknown;
   const onExpiry = (error: unknown): void => void (expiryError = error);
+  // The removal state of each open connection to the database. A removal deletes all rows of a device.
   const links = new Set<LinkRemovals>();
   const { onLoss, onOutdated } = createLossReports(host, name);
   const isDeleted = (device: string): boolean => [...links].some(({ removals }) => removals.isDone(device));
+  // A slow removal leaves the queue and becomes pending. The later changes of its device wait in the stream `held`.
   const pending = new PendingRemovals({ isDeleted, onOutdated });
   const held = new HeldChanges((await host.use(streams)).streams, name);
   // Undefined at first, because the bridge can start sending before `runFeatureBridge` returns it.
   let started: FeatureBridge | undefined;
   const describe = (error: unknown): string => started?.describe(error) ?? 'the database has failed';
+  // Changes are not held while a node of an earlier release, which ignores pending removals, could take over the queue,
+  // or while a merge of its replicas could lose them.
   const mayHold = (): boolean => started?.hasEarlierRelease() === false && !pending.owner.canMerge;
   const findKeepMs = (): number => findStoredRetention(host, context).keepMs;
   const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, held, mayHold, onLoss };
@@ -110,6 +115,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const database = open({ ...toConfig(context), clock, openServer: () => bridge.openServer() });
   return {
     store: new DatabaseStore({ clock, bridge, database, keepMs: settings.keepMs }),
+    // Describes the current problem of this history for its status, if it has one.
     trouble: () => {
       const problem = bridge.findWriteError();
       if (problem !== undefined) return `it cannot write, so its messages wait in its queue: ${problem}`;
@@ -194,8 +200,9 @@ function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan
     ...toConfig(definition),
     ...must(hooks, 'the hooks of a history that runs'),
   });
-  // A forward selects the events of a bridge. `keyOf` overrides its `key`, which stays for two reasons: a queued record
-  // identifies its forward by these fields, and an earlier release needs all messages in a single order.
+  // A forward selects the events of a bridge. The plan's `keyOf` overrides the forward's `key`, but the constant key
+  // must stay: a queued record identifies its forward by these fields, and an earlier release, which has no `keyOf`,
+  // needs all messages in a single order.
   const forwards = [{ from: historyTopics(definition), key: "''" }];
   const toBridge = (all: object): object => {
     const given = readField(all, findSpelling('database', Object.keys(all)) ?? '');

@@ -8,7 +8,9 @@ export interface Stretch {
   /** Index of the first period in the query's `startsMs`. */
   readonly first: number;
   readonly count: number;
+  /** Start of the first period. It can be before `fromMs`. */
   readonly originMs: number;
+  /** Length of one period. */
   readonly everyMs: number;
   readonly fromMs: number;
   readonly toMs: number;
@@ -28,6 +30,7 @@ export function toStretches(
     if (endMs <= Math.max(startMs, fromMs)) continue;
     const everyMs = endMs - startMs;
     const open = stretches.at(-1);
+    // A period extends the stretch if it has the same length, or if it is shorter only because the range ends.
     if (
       open !== undefined &&
       open.count < countMax &&

@@ -30,6 +30,7 @@ function* cutItem({ device, property, ...item }: DeviceSummaries): Generator<Dev
     const periods = item.periods.slice(start, start + summaries.length);
     yield { device, property, periods, summaries, ...(numberBefore !== undefined && { numberBefore }) };
     start += summaries.length;
+    // Each part carries the last numeric reading before it, from which the `increase` of a meter continues.
     numberBefore = summaries.findLast(({ numbers }) => numbers > 0)?.lastNumber ?? numberBefore;
   }
 }

@@ -74,6 +74,7 @@ export class Compactor {
   readonly #parts: LeaderParts;
   readonly #ledger: Ledger;
   readonly #pages: PageStore;
+  /** Checks and reserves (claims) disk space before work writes. */
   readonly #headroom: HeadroomGuard;
   /** Bytes to claim on the next attempt of a job that ran out of space halfway, keyed by the job's first table. */
   readonly #retryClaimBytes = new WeakMap<Table, number>();
@@ -142,6 +143,7 @@ export class Compactor {
       onReplaced,
       cacheBytes: parts.sizes.cacheBytes,
       onRead: (bytes) => parts.metrics.readBytes.add(bytes),
+      // The `space` of a table is its kind of data. A table of `names` stores the device list.
       onLost: (gap, reason, { space }) =>
         this.reportLoss(space === 'names' ? gapOfNames(ledger.manifest) : gap, reason),
     });
@@ -204,6 +206,7 @@ export class Compactor {
    */
   get #retention(): HistoryRetention {
     const isShort = this.isOutOfSpace && this.#headroom.spareBytes <= 0;
+    // `findStoredKeeping` returns the retention with the grace period that follows a shortening.
     return (isShort ? undefined : this.#parts.findStoredKeeping?.()) ?? this.#parts;
   }
 
@@ -225,12 +228,14 @@ export class Compactor {
     return this.#frozen === undefined && !isAtWork && this.lastError === undefined;
   }
 
+  /** The time ranges for which data is known to be missing. */
   get gaps(): readonly HistoryGap[] {
     const { manifest, fresh } = this.view();
     const all = [manifest, ...fresh].flatMap(({ gaps }) => gaps);
     return joinGaps(this.hasUnstoredNames ? all.filter((gap) => !isGapOfNames(gap)) : all);
   }
 
+  /** Returns the current data: the committed tables and the buffers in memory (`fresh`). */
   view(): StoreView {
     const fresh = this.#frozen === undefined ? [this.#active] : [this.#frozen.data, this.#active];
     return new StoreView(this.#ledger.manifest, fresh, this.#pages);
@@ -343,6 +348,7 @@ export class Compactor {
     try {
       await wait(() => !this.#isFlushing && this.#jobs.size === 0);
       const { to, from, ...devices } = rewrite;
+      // For a move between partitions, `to` is set on the partition of the source, and `from` on that of the target.
       if (to !== undefined) {
         // The target's partition copies the data. Nothing is flushed here meanwhile, so the commit removes exactly what
         // was copied.
@@ -354,6 +360,7 @@ export class Compactor {
       const view = new StoreView(this.#ledger.manifest, [], this.#pages);
       const parts = this.#jobParts({ view, keepMs: this.#retention.keepMs, nowMs: cautiousMs(this.#parts.clock) });
       const sourceView = from && (await this.#openPartition(from));
+      // Gone days are those whose raw readings were deleted. This throws if the move conflicts with them.
       if (sourceView !== undefined) checkGoneDays(parts, sourceView.manifest);
       const pause = (): Promise<void> =>
         cancel.cancelled ? Promise.reject(ClusterError.from(cancel.reason, 'cancelled')) : this.#pause();
@@ -412,6 +419,8 @@ export class Compactor {
     const parts = { ...this.#writerParts(), rank: rank + 1 };
     const lastDay = tables.reduce((max, { last }) => Math.max(max, last.day), noDay);
     if (tables.length > 0) this.devices.note(target, lastDay);
+    // Drop the source of a move from the device list, unless it belongs to another partition or has newer data in a
+    // buffer.
     const leaves = source !== undefined && origin === undefined && !this.view().fresh.some((data) => data.has(source));
     if (leaves) this.devices.remove(source);
     try {
@@ -455,6 +464,7 @@ export class Compactor {
     }
   }
 
+  /** Runs a flush or a job, records its outcome in `failures`, and then starts the next work that is due. */
   async #run(task: (work: Work) => Promise<void>, failures: FailureTracker, onEnd: () => void): Promise<void> {
     const work = this.#ledger.begin();
     try {
@@ -501,6 +511,7 @@ export class Compactor {
     return this.#headroom.checkFreeing(data.heapBytes, async () => (this.#frozenBytes ??= await measure()));
   }
 
+  /** Runs a job once the disks have space for it. */
   async #runInHeadroom(job: Job, work: Work): Promise<void> {
     // Capture the state for which the job was planned. Late readings and removals may arrive while it waits for space.
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
@@ -508,6 +519,7 @@ export class Compactor {
     const [first] = job.tables;
     const estimatedBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
     if (estimatedBytes === 0) return this.#runJob(job, work, planned);
+    // An outdated day is one that has already left the retention.
     if (job.kind === 'settle' && isOutdated(job.tables, planned)) {
       // Newly flushed tables are only deleted by settling them, so this job must not wait for the space that it frees.
       await this.#headroom.checkFreeing(estimatedBytes, () => this.#measureJob(job, planned));
@@ -573,6 +585,7 @@ export class Compactor {
     };
   }
 
+  /** Yields to the event loop at the end of a time slice. Throws if this leader has ended. */
   #pause(): Promise<void> {
     if (this.#end.cancelled) {
       throw new ClusterError('unavailable', 'this node is not the leader of the history any more');

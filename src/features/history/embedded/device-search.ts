@@ -85,6 +85,8 @@ export class DeviceSearch {
       for (const cursor of view.cursors(space, shelf, day, { ...wholeRun, needs: (ref) => ref.day === day })) {
         let block = await cursor.peek(key);
         for (; block?.day === day; block = await cursor.peek(key)) {
+          // Skip blocks of removed devices. `removalOf` is the number of the flush that last removed a device, and
+          // `purged` the last flush whose removals the table reflects.
           if (view.removalOf(block.device) <= (cursor.table?.purged ?? 0)) note(block.device, day);
           cursor.advance();
           await pause();

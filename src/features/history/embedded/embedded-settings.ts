@@ -37,13 +37,17 @@ export function toEmbeddedSettings(
 ): EmbeddedSettings {
   const { name, tenant, products, settings, owns } = definition;
   const { keepMs, keepSummariesMs, inboxBytesMax } = settings;
+  // The callback decides whether an event is already outside the retention. Reports are kept as summaries, so their
+  // limit is `keepSummariesMs`.
   const intake = openIntake(host, { name, tenant, owns }, (kind, timeMs, recordedMs) => {
     // The record may be dated by a clock that was ahead and has since been corrected.
     const nowMs = Math.min(recordedMs, cautiousMs(host.parts.clock));
     const field = kind === 'report' ? 'keepSummariesMs' : 'keepMs';
     if (dayOf(timeMs) >= firstRetainedDay(nowMs, settings[field])) return false;
+    // For a grace period after the retention was shortened, the longer one still applies to what is stored.
     return dayOf(timeMs) < firstRetainedDay(nowMs, findStoredRetention(host, definition)[field]);
   });
+  // The history of a tenant gets only a share of the heap.
   const heapBytes = tenant === undefined ? undefined : host.environment.readHeap?.().limitBytes;
   return {
     name,

@@ -72,6 +72,10 @@ export class EmbeddedStore implements HistoryStore {
     this.#parts = parts;
   }
 
+  /**
+   * Waits for the leader to read the inbox, and returns how complete a query will be. The query methods take that
+   * result, so that the leader can verify that it still holds.
+   */
   async catchUp(
     { fromMs, toMs }: Pick<StoreRange, 'fromMs' | 'toMs'>,
     cancel: CancelToken,
@@ -280,6 +284,7 @@ async function* once<Result>(result: Promise<Result>): AsyncGenerator<Result, vo
 function* cutPoints(points: readonly HistoryPoint[]): Generator<readonly HistoryPoint[], void> {
   let [start, bytes] = [0, 0];
   for (const [at, { device, properties }] of points.entries()) {
+    // 40 and 9 estimate the encoding overhead of a point and of a value.
     bytes += device.length + 40;
     for (const path in properties) {
       const value = properties[path];

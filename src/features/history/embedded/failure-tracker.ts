@@ -88,6 +88,7 @@ export class FailureTracker {
   #describePlacement(): string {
     const { streams } = this.#parts;
     const places = historyParts.map((part) => streams.streams.parts.directory.find(streams.nameOf(part)));
+    // `home` is the leader of a stream, and `copies` are its followers.
     return JSON.stringify(places.map((place) => (place?.present === true ? [place.home, place.copies] : [])));
   }
 }

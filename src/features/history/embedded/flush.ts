@@ -59,5 +59,6 @@ export async function flushNames(list: DeviceList, firstDay: number, parts: Flus
 
 function openWriter(space: Space, parts: FlushParts): TableWriter {
   const { rank, nowMs } = parts;
+  // `space` is the kind of data. `purged: rank` says that the table reflects all removals of devices up to this flush.
   return new TableWriter(parts, { space, shelf: 'young', rank, level: 0, purged: rank, sinceMs: nowMs });
 }

@@ -25,6 +25,7 @@ const readingsPerBlock = 48;
 const blockReadingsMax = 100_000;
 const blockPropertiesMax = 10_000;
 const entriesMax = 20_000;
+/** Maximum time for which data stays unflushed. */
 const ageMaxMs = 3_600_000;
 /**
  * Data with at least `quietFlushReadingsMin` readings is flushed after this long without a new record, as at the end of an
@@ -32,6 +33,7 @@ const ageMaxMs = 3_600_000;
  */
 const quietMs = 30_000;
 const quietFlushReadingsMin = 50_000;
+/** Number of removed devices that forces a flush. */
 const removalsMax = 10_000;
 
 /**
@@ -43,6 +45,7 @@ export class FreshData {
   readonly days: Map<number, FreshDay> = new Map();
   /** Devices that were removed. All of their data that is older than this buffer is void. */
   readonly removed: Set<string> = new Set();
+  /** Time ranges for which data is missing. */
   gaps: readonly HistoryGap[] = [];
   #heapBytes = 0;
   #readings = 0;
@@ -52,6 +55,7 @@ export class FreshData {
   /** Monotonic time of the first record, or `undefined` while the buffer is empty. */
   #firstAtMs: number | undefined;
   #lastAtMs = 0;
+  /** Size of the inbox records in this buffer. The inbox cannot delete them until the buffer is flushed. */
   #inboxBytes = 0;
 
   get heapBytes(): number {

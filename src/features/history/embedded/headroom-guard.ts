@@ -101,6 +101,7 @@ export class HeadroomGuard {
     throw new ClusterError('disk-full', describeShortage(tightest, bytes), { details: { neededBytes: bytes } });
   }
 
+  /** Returns the disk with the least spare space below the given fill level, and updates `spareBytes`. */
   async #checkDisks(reserve: Reserve): Promise<Tightest> {
     const headrooms = await this.#parts.readHeadrooms();
     this.spareBytes = findTightest(headrooms, 'short').spareBytes;

@@ -79,7 +79,10 @@ export class HistoryLeader {
   #queries = 0;
   /** Number of queued or running moves to another partition. */
   #movesOut = 0;
-  /** End of the inbox at the last call of `DeviceList.ageExpected`. */
+  /**
+   * End of the inbox at the last call of `DeviceList.ageExpected`, which releases old reservations for new devices. The
+   * next call waits until the inbox has been read up to here, so that their writes have been seen.
+   */
   #agedAt = 0;
 
   private constructor(parts: LeaderParts, ledger: Ledger, firstEnd: number) {
@@ -119,11 +122,16 @@ export class HistoryLeader {
     return this.#end.reason;
   }
 
+  /**
+   * Waits briefly until the inbox is read, and returns how complete a query of this range will be, with notes on what
+   * may be missing.
+   */
   async catchUp(
     range: { readonly fromMs: number; readonly toMs: number },
     cancel: CancelToken,
   ): Promise<StoreCompleteness> {
     const nowMs = majorityMs(this.#parts.clock);
+    // `failingSinceMs` is set while the inbox cannot record.
     const { next, failingSinceMs } = await this.#parts.streams.checkedEnds('inbox');
     // The end of the inbox can move back, because a log discards records that it could not write.
     this.#firstEnd = Math.min(this.#firstEnd, next);
@@ -138,6 +146,7 @@ export class HistoryLeader {
     const open = { fromMs: recordedUntilMs, toMs: this.#parts.clock.wallMs() + 1, reason: 'not-recorded' } as const;
     const ended = endGaps(this.#compactor.gaps, this.#follower.recordedMs);
     const gaps = failingSinceMs === undefined ? ended : joinGaps([...ended, open]);
+    // The raw readings of the days before `goneBeforeDay` have been deleted.
     const { goneBeforeDay } = this.#compactor.view().manifest;
     const notes = gapsToNotes(gaps, range).concat(
       goneDaysToNotes({ firstKeptDay: firstRetainedDay(nowMs, this.#parts.keepMs), goneBeforeDay }, range),
@@ -145,6 +154,7 @@ export class HistoryLeader {
       isComplete ? [] : behind,
     );
     const completeUntilMs = Math.min(nowMs, recordedUntilMs, isComplete ? nowMs : this.#follower.recordedMs);
+    // `origin` lets `#confirm` detect a change of the leader (`keeper`) or a new loss.
     const origin = { keeper: this.#id, losses: this.#compactor.losses, fromMs: range.fromMs, toMs: range.toMs };
     return { completeUntilMs, origin, ...(notes.length > 0 && { notes }) };
   }
@@ -233,7 +243,8 @@ export class HistoryLeader {
       }
     };
     const { next } = await streams.checkedEnds('inbox');
-    // Two partitions that move devices to each other would deadlock.
+    // `from` marks a move from another partition, and `to` a move to one. Refuse the former while one of the latter is
+    // running, because two partitions that move devices to each other would deadlock.
     if (rewrite.from !== undefined && this.#movesOut > 0) {
       throw new ClusterError(
         'overloaded',
@@ -244,7 +255,8 @@ export class HistoryLeader {
     this.#movesOut += movesOut;
     await this.#inTurn(async () => {
       await wait(() => follower.position >= next, follower.advances);
-      // Another flush may start between the wait and `freeze`. It then includes these records too.
+      // `freeze` starts a flush of the buffer. Another flush may start between the wait and that call, and then
+      // includes these records too.
       await wait(() => compactor.canFreeze);
       follower.freeze();
       await wait(() => compactor.view().manifest.inboxNext >= next);
@@ -306,6 +318,10 @@ export class HistoryLeader {
     throw new ClusterError('unavailable', `history ${this.#parts.streams.history} ${reason}: try again`, { details });
   }
 
+  /**
+   * Whether the range has late readings that are not yet merged into the summaries of days whose raw readings were
+   * deleted.
+   */
   #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {
     const firstDay = firstRetainedDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
     return this.#compactor.view().hasUnsettledAmongGone(Math.max(firstDay, dayOf(fromMs)), dayOf(toMs - 1));
@@ -320,6 +336,8 @@ export class HistoryLeader {
     }
     compactor.hasReadInbox ||= this.#follower.position >= this.#firstEnd;
     const isOwed = compactor.hasDeferredFlush && this.#follower.position >= (compactor.deferredUntil ?? 0);
+    // Also flush if a rebuilt device list is not stored yet, or if the expiry of old days waits for their late
+    // readings.
     const isDue = isOwed || compactor.hasUnstoredNames || compactor.holdsExpiry;
     if (isDue || compactor.active.isFlushDue(clock.now())) this.#follower.freeze();
     compactor.proceed();

@@ -103,8 +103,10 @@ export class HistoryStreams {
     const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
     const base = {
       ...baseSettings,
+      // The inbox of a partitioned history is divided by device, whose name is taken from levels of the topic.
       ...(this.partition && { partitions: this.partition.count, keyLevels: deviceKey.keyLevels }),
     };
+    // Without topics, the inbox records nothing.
     this.#inbox = topics.length === 0 ? base : { ...base, retention, topics, sources: all };
     const { streams } = this;
     const isOther =
@@ -188,6 +190,7 @@ export class HistoryStreams {
     return this.streams.parts.directory.find(this.nameOf('inbox'))?.createdMs;
   }
 
+  /** Returns the log id of a stream, its first sequence and its next one. */
   async ends(part: HistoryPart): Promise<PartState> {
     const name = this.nameOf(part);
     const { id, first, next, failingSinceMs } = await this.streams.hostOf(name).sourceInfo(name);

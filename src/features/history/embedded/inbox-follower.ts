@@ -58,14 +58,14 @@ export class InboxFollower {
     return this.#position;
   }
 
-  /** The latest time at which any record that was read had been recorded. */
+  /** The latest recording time among the records that were read. */
   get recordedMs(): number {
     return this.#recordedMs;
   }
 
   /**
-   * Returns the start of a gap that the inbox dates at `sinceMs`. An inbox that was empty at startup only knows when it
-   * was created, while the commit has the time of its last record.
+   * Returns the start of a gap that the inbox dates at `sinceMs`. An inbox that was empty at startup dates the gap from
+   * its own creation. The last commit may know a later record, and the gap then starts at that one.
    */
   findGapStart(sinceMs: number | undefined): number {
     if (sinceMs === undefined) return this.#recordedMs;
@@ -124,6 +124,7 @@ export class InboxFollower {
     }
   }
 
+  /** Waits until the running flush has ended, and then starts the next one if the buffer is still full. */
   async #makeSpace(): Promise<void> {
     const compactor = this.#compactor;
     const canContinue = (): boolean => compactor.canFreeze || this.#end.cancelled;
@@ -148,8 +149,8 @@ export class InboxFollower {
     this.#compactor.active.noteRecords(this.#parts.clock.now(), batch.kind === 'records' ? batch.body.length : 0);
     this.#position = batch.next;
     if (batch.kind !== 'records') return;
-    // The times of locally appended records only go back when a clock that was far ahead is corrected. A flush then
-    // shortens the gaps that this clock has dated.
+    // A batch without an `origin` was appended here, not copied from another log. Its time goes back by more than a day
+    // only when a clock that was far ahead is corrected. A flush then shortens the gaps that this clock has dated.
     const wasClockCorrected = batch.origin === undefined && batch.timeMs < this.#recordedMs - dayMs;
     this.#recordedMs = wasClockCorrected ? batch.timeMs : Math.max(this.#recordedMs, batch.timeMs);
     if (wasClockCorrected && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.freeze();
@@ -206,6 +207,7 @@ export class InboxFollower {
     const { active } = this.#compactor;
     // An unreplicated inbox dates its gap from its new definition, which comes after the history's absence.
     const lastMs = Math.min(fromMs, this.#recordedMs);
+    // Find an absence that overlaps the gap. Its `fromMs` is undefined if the time of the deletion is not known.
     const absence = this.#parts
       .listAbsences?.()
       .find((one) => one.toMs > (one.fromMs === undefined ? fromMs : lastMs) && (one.fromMs ?? one.toMs) < toMs);

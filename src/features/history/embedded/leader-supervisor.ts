@@ -67,6 +67,7 @@ export class LeaderSupervisor {
   async #serve(term: CancelSource): Promise<void> {
     const { clock, logger, concerns, streams } = this.#parts;
     let clear: (() => void) | undefined;
+    // Ask that the history's streams are led by this node too, until the term ends.
     term.listen(streams.preferAsLeaders());
     for (let tries = 0; !term.cancelled; tries += 1) {
       const sinceMs = clock.now();
@@ -77,6 +78,7 @@ export class LeaderSupervisor {
         clear?.();
         this.#changes.tell();
         reason = await this.#leader.run(term);
+        // A leader that ran for a while resets the backoff.
         if (clock.now() - sinceMs > backoff.backoffMaxMs) tries = 0;
       } catch (error) {
         reason = error;
@@ -87,6 +89,7 @@ export class LeaderSupervisor {
       const fields = { history: streams.history, error: reason };
       if (tries === quietTries) logger.warn('a history cannot be opened', fields);
       else logger.debug('the leader of a history begins again', fields);
+      // `conflict` only means that another leader has committed, which needs no operator.
       if (tries >= quietTries && readField(reason, 'code') !== 'conflict') {
         const remedy = 'Start the nodes that have its streams. It resumes automatically.';
         clear = concerns.raise({

@@ -57,7 +57,10 @@ export class Ledger {
   #isStored: boolean;
   /** Scheduled trims of the shelves, one per commit, oldest first. */
   #trims: { readonly atMs: number; readonly before: Readonly<ByShelf> }[] = [];
-  /** The commit for which the inbox and the commit log were last trimmed. */
+  /**
+   * Sequence number of the commit for which the inbox and the commit log were last trimmed, or -1 before the first
+   * trim.
+   */
   #trimmedFor = -1;
 
   private constructor(
@@ -86,8 +89,8 @@ export class Ledger {
     const onGap = ({ to }: StreamGap): void => void (sequence = to - 1);
     for await (const event of stream.read({ untilNow: true, onGap })) {
       const manifest = readManifest(event.value);
-      // Keep the last commit of each lineage. There are several if nodes that started separately have merged their
-      // streams, and only one of them refers to the right pages.
+      // Keep the last commit for each log id of the shelf `young`. There are several ids if nodes that started
+      // separately have merged their streams, and only the commits with the current one refer to the right pages.
       if (commits.at(-1)?.ids.young === manifest.ids.young) commits.pop();
       commits.push(manifest);
       ({ sequence } = event);
@@ -100,6 +103,8 @@ export class Ledger {
     ]);
     const ends = { inbox, young, days, hours };
     const own = commits.findLast(({ ids }) => ids.young === young.id) ?? commits.at(-1) ?? emptyManifest;
+    // The tables of later commits with another log id cannot be read, so their days are reported as lost. `names`
+    // tables hold only the device list.
     const foreign = commits.slice(commits.indexOf(own) + 1).flatMap(({ tables }) => tables);
     const gaps = foreign.flatMap(({ space, first, last }) =>
       space === 'names' ? [] : [gapOfDays(first.day, last.day, 'lost')],
@@ -181,12 +186,14 @@ export class Ledger {
     return this.#inTurn(async () => {
       await Promise.all(shelves.map((shelf) => this.#checkId(shelf)));
       const manifest = applyChange(this.#manifest, change);
+      // Compute for each shelf the first record that a table or other running work still needs.
       const before = { ...this.#next };
       for (const { shelf, start } of manifest.tables) before[shelf] = Math.min(before[shelf], start);
       for (const other of this.#works) {
         if (other !== work) for (const shelf of shelves) before[shelf] = Math.min(before[shelf], other.from[shelf]);
       }
-      // Earlier commits contain the names of removed devices. The filler ends their file, so that it can be deleted.
+      // This commit completes an erasure, which purges removed devices from the disk. Earlier commits contain their
+      // names, so a filler ends that file, and it can be deleted.
       if (change.erasure === 'over') await this.#appendCommit({ ...this.#manifest, filler: createFiller() });
       await this.#appendCommit(manifest);
       this.#manifest = manifest;

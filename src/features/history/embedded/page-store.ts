@@ -16,6 +16,7 @@ export interface PageStoreParts {
   /** Called if a stream is not the one that the tables refer to, because it was removed or recreated. */
   readonly onReplaced: (error: unknown) => void;
   readonly onRead: (bytes: number) => void;
+  /** Called once for each corrupt record, with the time range (`gap`) whose data is lost. */
   readonly onLost: (gap: HistoryGap, reason: string, table: Table) => void;
 }
 
@@ -30,6 +31,7 @@ export interface ReadAhead {
   readonly needed: Iterable<PageRef>;
 }
 
+/** A cached record, with its decoded form once that was needed: `blocks` for a page, and `refs` for an index. */
 interface Cached {
   readonly bytes: Uint8Array;
   blocks?: readonly Block[];

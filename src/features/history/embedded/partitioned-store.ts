@@ -28,6 +28,10 @@ export class PartitionedStore implements HistoryStore {
     this.#indexOf = indexOf;
   }
 
+  /**
+   * Returns how complete a query will be. The read methods get the result back as `promised`, and pass each partition
+   * its own part.
+   */
   async catchUp(
     range: Pick<StoreRange, 'fromMs' | 'toMs'>,
     cancel: CancelToken,
@@ -61,6 +65,7 @@ export class PartitionedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly DeviceSummaries[]> {
     const lists = this.#split(query.devices, String).map(([index, devices]) => {
+      // `costFactor` scales the partition's cost estimate up to the whole query, to which the limits apply.
       const own = { ...query, devices, costFactor: query.devices.length / devices.length };
       return this.#at(index).summarize(own, cancel, promised?.partitions?.[index]);
     });

@@ -15,7 +15,10 @@ export interface HistoryPartition {
   readonly count: number;
 }
 
-/** The partition key of every topic in `historyTopics`: the product and the id. This is part of the stored format. */
+/**
+ * How the partition key is taken from every topic in `historyTopics`: the `keyLevels` segments after one of the
+ * `keyAfter` prefixes, which are the product and the id. This is part of the stored format.
+ */
 export const deviceKey = { keyAfter: ['/device', '/history', '/scalebus/history'], keyLevels: 2 } as const;
 
 /**
@@ -53,6 +56,7 @@ export function listStoredCounts({ parts: { directory } }: NodeStreams): Readonl
     const createdMs = directory.find(stream)?.createdMs ?? 0;
     return [{ history: name.history, count, createdMs }];
   });
+  // Later entries of a map overwrite earlier ones, so the oldest stream wins.
   const newestFirst = found.toSorted((one, other) => other.createdMs - one.createdMs);
   return new Map(newestFirst.map(({ history, count }) => [history, count]));
 }

@@ -34,8 +34,8 @@ export interface Rewrite {
   /** The readings to omit. */
   readonly without?: Omit<DeviceRange, 'device'> | undefined;
   /**
-   * Index of the target's partition, if that is not this one. This partition has it copy the source, and then removes
-   * the source.
+   * Index of the target's partition, if that is not this one. This partition asks that one to copy the source's data,
+   * and then removes the source.
    */
   readonly to?: number;
   /**
@@ -124,7 +124,8 @@ export class DeviceRewriter {
     const { view, pause } = this.#parts;
     const { target, without } = this.#rewrite;
     const { rank } = view.manifest;
-    // The values that `goneBeforeDay` and `goneRank` will have after the commit.
+    // The values that `goneBeforeDay` and `goneRank` will have after the commit. Days before `goneBeforeDay` are gone,
+    // and `goneRank` is the rank at which that day last advanced.
     const goneBeforeDay = Math.max(...this.#inputs.map((input) => input.view.manifest.goneBeforeDay));
     const goneRank = goneBeforeDay > view.manifest.goneBeforeDay ? rank : (view.manifest.goneRank ?? 0);
     const key = { day, device: target };
@@ -223,6 +224,8 @@ export class DeviceRewriter {
   #open(space: Space, shelf: Shelf, rank: number): TableWriter {
     const { view, nowMs } = this.#parts;
     const name = `${space} ${shelf} ${rank}`;
+    // `purged` marks the new tables as written after the commit's removal of the device, so that their blocks stay
+    // valid.
     const label = { space, shelf, rank, level: 0, purged: view.manifest.rank + 1, sinceMs: nowMs };
     const writer = this.#writers.get(name) ?? new TableWriter(this.#parts, label);
     this.#writers.set(name, writer);

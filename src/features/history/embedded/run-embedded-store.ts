@@ -24,6 +24,7 @@ import { watchOlderNodes } from './legacy-leaders.js';
 export interface RunningEmbeddedStore {
   readonly store: EmbeddedStore;
   readonly streams: HistoryStreams;
+  /** Describes why the leader on this node is not running, if it has failed. */
   trouble(): string | undefined;
   /** Stops the store, and keeps its data. With the reason `removed`, the inbox also stops recording. */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): Promise<void>;
@@ -62,6 +63,7 @@ async function start(
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const client = rpc.client(leaderContract);
   const older = watchOlderNodes(host, name);
+  // An absence is a period in which the resource that defines the history did not exist.
   const listAbsences = (): readonly Absence[] =>
     dataOwnersOf(host).source?.listAbsences(`history/${settings.name}`) ?? [];
   const supervisor = new LeaderSupervisor({
@@ -82,9 +84,11 @@ async function start(
   });
   const handlers = leaderHandlers(supervisor, async () => host.storage?.readHeadroom?.());
   const registration = rpc.register(leaderContract, handlers, { id: name });
+  // `home` is the leader of a stream.
   const findLeader = (): string => chooseLeader(host, name, running.directory.find(streams.nameOf('inbox'))?.home);
   let isStopped = false;
   const choose = (): void => supervisor.choose(!isStopped && findLeader() === host.name);
+  // Detach from any current RPC call, because the leader outlives the call that triggered the change.
   const chooseOutside = (): void => void outsideCalls(async () => choose());
   const unlisten = running.streams.listen(chooseOutside);
   const watching = rpc.instances$(leaderContract).subscribe(chooseOutside);
@@ -110,7 +114,9 @@ async function start(
       registration.stop();
       choose();
       if (reason !== 'removed') return;
+      // An absence without an end means that the resource is deleted now. Mark in the inbox when recording ended.
       if (listAbsences().at(-1)?.toMs === Infinity) await endsInTime(clock, markEndMs, streams.markEnd());
+      // An inbox without topics records nothing.
       await streams.defineInbox([], []);
     },
   };

@@ -62,6 +62,7 @@ export async function runJob({ kind, tables }: Job, parts: JobParts): Promise<Ma
   if (kind === 'move') return { moved: await moveTables(tables, parts) };
   if (kind === 'expire') {
     const readings = tables.filter(({ space }) => space === 'readings');
+    // `goneBeforeDay` is the day before which raw readings may have been deleted.
     return { removed: tables, goneBeforeDay: readings.reduce((max, { last }) => Math.max(max, last.day + 1), noDay) };
   }
   const { space, shelf } = must(tables[0], 'a table of the job');
@@ -70,6 +71,8 @@ export async function runJob({ kind, tables }: Job, parts: JobParts): Promise<Ma
     space,
     ...(kind === 'settle' ? { shelf: 'days', level: 0 } : { shelf, level }),
     rank: tables.reduce((max, { rank }) => Math.max(max, rank), 0),
+    // `rank` is the number of the newest flush in a table, and `purged` the last flush whose removals of devices it has
+    // applied.
     purged: parts.view.manifest.rank,
     sinceMs: tables.reduce((min, { sinceMs }) => Math.min(min, sinceMs), Infinity),
   };
@@ -111,6 +114,8 @@ async function mergeTables(
     if (space === 'hours') {
       const block = await view.findHours(holders, key);
       if (block !== undefined) await writer.add(block);
+      // With only one source, blocks are copied without decoding. The timeline mixes devices, so it must always be
+      // decoded to drop the entries of removed ones.
     } else if (only !== undefined && holders.length === 1 && space !== 'timeline') {
       const removalOf = space === 'names' ? () => 0 : view.removalOf;
       for (
@@ -150,13 +155,15 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
   for await (const { key, holders } of walkKeys(openCursors(tables, parts), firstDay, pause)) {
     const young = await view.readingLayers(holders, key);
     if (young.length === 0) continue;
+    // A day is gone if its raw readings were deleted, so that only its summaries remain.
     const isGone = key.day < view.manifest.goneBeforeDay;
     const isRetained = key.day >= firstReadingsDay;
     const older = isGone ? [] : await view.readingLayers(settled, key);
     const stored = (await view.findHours(isGone || older.length > 0 ? summarized : [], key))?.bytes;
     const builder = new HourBuilder(isGone ? stored : undefined, pause);
     const target = { key, writer: isRetained ? readings : undefined, builder, parts };
-    // If the older readings exist only in a complete block of summaries, they must be written again.
+    // A complete block of summaries contains all readings of its day, which are then not stored separately. It is about
+    // to be replaced, so those older readings must be written again.
     const bytes =
       older.length === 0 || isComplete(stored)
         ? await writeDay(target, [...older, ...young])
@@ -181,7 +188,10 @@ interface DayTarget {
   readonly parts: JobParts;
 }
 
-/** Writes the readings, or only a reference if their summaries contain them all. Returns the summaries. */
+/**
+ * Writes the readings of a day. If they are so few that their summaries contain them all, it writes only a reference to
+ * those. Returns the summaries.
+ */
 async function writeDay(
   { key, writer, builder, parts }: DayTarget,
   layers: readonly Layer<Column>[],

@@ -44,6 +44,7 @@ export async function runPartitions(
     for (let index = 0; index < count; index += 1) {
       // Every inbox collects all records of an edge, so each partition must filter for its own devices.
       const hasDevice = (device: string): boolean => indexOf(device) === index;
+      // `take` converts an event to the rows to store.
       const own: EmbeddedSettings = { ...settings, take: (event, times) => take(event, times, hasDevice) };
       all.push(await runEmbeddedStore(host, own, { index, count, metrics: createMetrics(), partitionAt }));
     }
@@ -56,6 +57,7 @@ export async function runPartitions(
       all.map(({ store }) => store),
       indexOf,
     ),
+    // Describes the first problem of any partition.
     trouble: () => all.map((one) => one.trouble()).find((errorMessage) => errorMessage !== undefined),
     stop,
   };

@@ -100,6 +100,7 @@ function dropDuplicates(sorted: readonly HistoryEntry[]): readonly HistoryEntry[
   const seen = new Set<string>();
 
   return sorted.filter((entry, at) => {
+    // Only entries with the same time and device can be duplicates. `seen` covers one such group at a time.
     if (!isTied(entry, sorted[at - 1])) {
       if (!isTied(entry, sorted[at + 1])) return true;
       seen.clear();

@@ -4,12 +4,15 @@ import { historyMetrics } from '../history-metrics.js';
 /** The metrics of a history's leader. The gauges are 0 on other nodes. */
 export interface StoreMetrics {
   readonly readings: Counter;
+  /** Late readings that were dropped, because only the summary of their hour was left. */
   readonly tooLate: Counter;
   readonly writtenBytes: Counter;
   readonly readBytes: Counter;
   readonly failures: Counter;
   readonly storedBytes: Gauge;
+  /** Heap size of the data that is not flushed to disk yet. */
   readonly freshBytes: Gauge;
+  /** Number of recorded events that the leader has not read yet. */
   readonly behind: Gauge;
 }
 

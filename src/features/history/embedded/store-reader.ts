@@ -55,7 +55,9 @@ export class StoreReader {
   }
 
   async *summarize(query: StoreQuery): AsyncGenerator<readonly DeviceSummaries[], void> {
+    // `costFactor` scales the share of one partition up to the whole query, to which the limits apply.
     const together = Math.min(Math.round(query.devices.length * (query.costFactor ?? 1)), groupDevicesMax);
+    // `increase` keeps the last value of each property in memory, so their number is limited.
     if (query.aggregates.includes('increase')) checkMeters(together * (query.properties?.length ?? 1), together);
     const days = await this.#planSummaries(query);
     for (let at = 0; at < query.devices.length; at += groupDevicesMax) {
@@ -74,7 +76,8 @@ export class StoreReader {
         const view = this.#parts.view();
         const { goneBeforeDay, goneRank = 0 } = view.manifest;
         const key = { day, device };
-        // Raising `keep` brings deleted days back into range. Only tables above `goneRank` are valid for them.
+        // Raw readings before `goneBeforeDay` were deleted, but a longer retention brings those days back into range.
+        // For them, only tables from flushes after `goneRank` are valid.
         const cursors = openCursors(view, 'readings', { last: key, fromMs, toMs }).filter(
           ({ table }) => day >= goneBeforeDay || (table?.rank ?? 0) > goneRank,
         );
@@ -98,6 +101,7 @@ export class StoreReader {
     const matches = (entry: HistoryEntry): boolean =>
       kinds.includes(entry.kind) && (name ?? entry.name) === entry.name && requested?.has(entry.device) !== false;
     const byDevice = devices !== undefined && devices.length <= mergedDevicesMax;
+    // Entries are stored twice: by device, and in the timeline, whose blocks have an empty device name.
     const [space, keys] = byDevice ? (['entries', devices] as const) : (['timeline', ['']] as const);
     for (const day of await listDays(
       this.#parts.view(),
@@ -123,6 +127,7 @@ export class StoreReader {
         await pause();
       }
       for await (const entries of mergeLayers(entriesShape, layers, pause)) {
+        // An entry counts as 32 values towards the size of a batch.
         yield* toBatches(entriesShape.slice(entries, fromMs, toMs).filter(matches), () => 32);
       }
     }

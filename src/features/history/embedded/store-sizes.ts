@@ -7,6 +7,7 @@ import { shareOfHeap } from '../../../base/heap-table.js';
 export interface StoreSizes {
   /** Heap limit of one buffer of unflushed data. During a flush, a leader has two such buffers. */
   readonly freshBytes: number;
+  /** Size of the cache of pages and indexes. */
   readonly cacheBytes: number;
   /** Heap limit of the device list. Above it, `write` rejects new devices. */
   readonly namesBytes: number;

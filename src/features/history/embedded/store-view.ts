@@ -43,7 +43,7 @@ export class StoreView {
 
   /**
    * Returns the rank (the number of the flush) at which a device was last removed. It is `Infinity` if the removal is
-   * not flushed yet, and 0 if no table has removed data of the device.
+   * not flushed yet, and 0 if no table still has data from before a removal of the device.
    */
   readonly removalOf: RemovalOf = (device) => {
     return this.fresh.some(({ removed }) => removed.has(device)) ? Infinity : (this.#index.removals.get(device) ?? 0);
@@ -66,6 +66,8 @@ export class StoreView {
   hasUnsettledAmongGone(firstDay: number, lastDay: number): boolean {
     const endDay = Math.min(lastDay + 1, this.manifest.goneBeforeDay);
     const isAmong = ({ space, shelf, first, last }: Table): boolean =>
+      // Late readings are still on the shelf `young`, where flushes write. Days before `goneBeforeDay` have lost their
+      // raw readings.
       space === 'readings' && shelf === 'young' && first.day < endDay && last.day >= firstDay;
     if (firstDay >= endDay) return false;
     return this.fresh.some((data) => data.hasReadings(firstDay, endDay)) || this.manifest.tables.some(isAmong);
@@ -84,8 +86,8 @@ export class StoreView {
   }
 
   /**
-   * Returns the layers of readings for a key. A caller that visits many keys passes its cursors over the hourly
-   * summaries as `summarized`, so that references are resolved with read-ahead.
+   * Returns the layers of readings for a key. A block may only be a reference to the hourly summaries of its day. A
+   * caller that visits many keys passes its cursors over those as `summarized`, so that they are read ahead.
    */
   readingLayers(
     cursors: readonly RunCursor[],

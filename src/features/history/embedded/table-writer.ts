@@ -8,6 +8,7 @@ import type { StoreSizes } from './store-sizes.js';
 /** Dependencies through which flushes and jobs write pages. */
 export interface WriterParts {
   readonly sizes: StoreSizes;
+  /** The current day, counted since the Unix epoch. */
   readonly today: number;
   /** Called before pages of this total size are appended. Rejects if there is no space for them. */
   readonly takeHeadroom?: (bytes: number) => Promise<void>;
@@ -53,7 +54,9 @@ export class TableWriter {
   /** Index entries for the appended pages of the current table. */
   #refs: PageRef[] = [];
   #tableBytes = 0;
+  /** Total bytes that had been appended to the shelf before the current table. */
   #offset = 0;
+  /** Day of the last block. All blocks of a page have the same day. */
   #day: number | undefined;
 
   constructor(parts: WriterParts, label: TableLabel) {
@@ -61,6 +64,9 @@ export class TableWriter {
     this.#label = label;
   }
 
+  /**
+   * Encodes rows as one block. Rows with one timestamp cannot be split, so those beyond `tiedMax` are reported as lost.
+   */
   async addRows<Row>(key: BlockKey, shape: Shape<Row>, rows: readonly Row[]): Promise<void> {
     const { firstMs, lastMs } = shape.times(rows);
     const storable = firstMs === lastMs ? rows.slice(0, shape.tiedMax) : rows;

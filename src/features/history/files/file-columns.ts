@@ -66,9 +66,11 @@ export function findColumns(
   toTitle = (cell: string) => cell,
 ): readonly FileColumn[] {
   const head = { ...given, titles: renameTitles(given.titles, rename) };
+  // `ends` are further columns with the bounds of an interval, which are not imported.
   const { time, clock, ends } = findTimeColumns(head, timeColumn);
   const hasEntities = head.titles[time] === 'last_changed' && head.titles.includes('entity_id');
   const isInflux = isInfluxHeader(given.titles);
+  // An InfluxDB export names the property in `_field`, unless it has a `property` column.
   const hasFields = isInflux && !head.titles.some((title) => toKey(title) === 'property');
   const titles = head.titles.map((title) => {
     if (hasFields && title === '_field') return 'property';

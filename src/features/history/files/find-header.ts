@@ -34,6 +34,7 @@ export function findHeader(head: string, { delimiter: given, timeColumn = [] }: 
     rows: withIndexTitle(lines.map((line) => split(line, delimiter))),
   }));
   const isNamed = (title: string): boolean => timeColumn.some((name) => toKey(name) === toKey(title));
+  // Each strategy returns the index of the header row, or -1 if it finds none.
   for (const find of [byTitle(isNamed), byTitle(isTimeTitle), findAboveDates, findAboveCounts]) {
     const [best] = tables
       .map(({ delimiter, rows }) => ({ delimiter, rows, index: find(rows) }))
@@ -101,6 +102,7 @@ function findAboveDates(rows: Rows): number {
   const dated = rows.filter((_, index) => dateIndexes[index] !== -1);
   const typicalRow = dated[Math.floor(dated.length / 2)] ?? [];
   const dateIndex = typicalRow.findIndex(isDateCell);
+  // The header must have at least as many titles as the sparsest data row in the second half of the sample has cells.
   const width = Math.min(
     ...dated
       .slice(Math.floor(dated.length / 2))
@@ -126,6 +128,7 @@ function chooseHeader(rows: Rows, block: readonly number[], dateIndex: number): 
   const timed = block.find((index) => soundsLikeTime(rows[index]?.[dateIndex] ?? ''));
   const filledMax = Math.max(...block.map((index) => countFilled(rows[index])));
   const [fullest = -1, other] = block.filter((index) => countFilled(rows[index]) === filledMax);
+  // Without a time title, the line with the most titles wins. A tie gives -1, which means that no header was found.
   return timed ?? (other === undefined ? fullest : -1);
 }
 

@@ -39,6 +39,8 @@ export async function openTable(table: Table, options: FileOptions): Promise<Rea
     reader.learn(row);
     if (!reader.times.dependsOnFile) order.add(row);
   });
+  // If times can only be parsed once the whole file has been seen, such as for the order of day and month, the rows are
+  // compared in a second survey.
   if (reader.times.dependsOnFile) {
     reader.times.checkOrder();
     order = new RowOrder(reader, table.columns);
@@ -87,6 +89,8 @@ class RowOrder {
     const { line, cells } = row;
     const found = this.#reader.locate(cells);
     if (found === undefined) return;
+    // A row has two `timesMs` in the repeated hour. `clockMs` is its local time, and is undefined if it has a UTC
+    // offset.
     const { series, timesMs, clockMs } = found;
     if (clockMs !== undefined) this.hours.add(series, { line, clockMs }, timesMs.length > 1);
     if (timesMs.length === 1) this.skipped.add(`${timesMs[0]} ${series}`, row);

@@ -137,6 +137,7 @@ export class ValueReader {
   }
 
   #findNumber(path: string, text: string): string | undefined {
+    // An ambiguous number has two readings: `plain` with a decimal point, and `other` with a decimal comma.
     const [plain, other] = this.#numbers.read(path, withoutSymbol(text));
     if (other === undefined || this.#assumesPoint(path, text)) return plain;
     throw invalid(`${text} has two meanings: give --decimal-point for ${plain}, or --decimal-comma for ${other}`);
@@ -147,6 +148,7 @@ export class ValueReader {
   }
 
   #refuse(text: string): never {
+    // `given` is the decimal separator that the user has specified.
     const example = `1234${this.#hints.given ?? '.'}5`;
     throw invalid(`${describeGiven(text)} is no plain number: write it as ${example}; a string begins with '`);
   }

@@ -12,7 +12,10 @@ import { unprotectText } from './spreadsheet-text.js';
 export interface CsvSource {
   /** Yields the bytes from the start. */
   read(pass: Pass): AsyncIterable<Uint8Array>;
-  /** Number of characters after which a `survey` pass ends. */
+  /**
+   * Number of characters after which a `survey` pass ends. Such a pass only detects the formats, and the `last` one
+   * imports the rows.
+   */
   readonly surveyLength?: number;
   /**
    * For a converted workbook, the values of its numeric cells. They always use a decimal point, so they say nothing
@@ -82,6 +85,7 @@ async function* readRows(
   const ending = new Promise<unknown>((resolve) => void parser.on('error', resolve).on('end', resolve).resume());
   const write = (text: string): Promise<unknown> => new Promise((resolve) => void parser.write(text, resolve));
   for await (const text of chunks) {
+    // Skip everything up to the end of the header.
     await write(text.slice(Math.max(0, header.length - length)));
     length += text.length;
     if (!parser.writable) break;

@@ -49,6 +49,8 @@ export async function readParquet(
   const time = elements[columns.findIndex(({ role }) => role === 'time')];
   const isLocal =
     time?.logical_type?.type === 'TIMESTAMP' ? !time.logical_type.isAdjustedToUTC : time?.converted_type === 'DATE';
+  // A time column without a zone, or a date with a separate time of day, is converted to strings, so that the import's
+  // time zone applies.
   const local = isLocal || columns.some(({ role }) => role === 'time of day') ? time : undefined;
   const read = (): AsyncIterable<readonly TableRow[]> => readRows(source, metadata, elements, local);
   return { ...(await openTable({ columns, format: 'parquet', read }, options)), rowCount: Number(metadata.num_rows) };

@@ -81,6 +81,7 @@ function* resolveNight(
 
 /** Returns 1 for an ascending series, -1 for a descending one, and 0 for an unsorted one. */
 function findDirection({ rises, falls, nights }: Series): number {
+  // Each repeated hour explains one step against the sort order.
   const strays = Math.min(rises, falls) - (nights?.size ?? 0);
   return strays > strayStepsMax * (rises + falls) ? 0 : Math.sign(rises - falls);
 }

@@ -40,6 +40,7 @@ export interface ReadingsFile {
   readonly notes: readonly string[];
 }
 
+/** A cell with a value. `type` is the type that the row declares, or empty if it must be inferred. */
 type ValueCell = readonly [path: string, cell: unknown, type: string];
 
 /**
@@ -115,6 +116,7 @@ export class RowReader {
     }
   }
 
+  /** Recognizes a CSV row that has no time and is no data: a row of totals, or a row of units above the data. */
   #findSkipped({ line, cells }: TableRow): 'units' | 'totals' | undefined {
     if (!this.#isCsv || /\d/.test(this.times.toText(cells))) return undefined;
     const strings = cells.map(cellToText);
@@ -184,6 +186,7 @@ export class RowReader {
     if (cell === undefined || cell === null || Number.isNaN(cell)) return [];
     if (typeof cell === 'number' || typeof cell === 'bigint' || typeof cell === 'boolean') return [[path, cell]];
     if (typeof cell !== 'string') {
+      // A nested Parquet value becomes one reading for each leaf. `cell` is a temporary root, which `path` replaces.
       const { properties, why } = flattenReadings({ cell });
       if (why !== undefined) throw invalid(`${path}: ${why}`);
       return Object.entries(properties).map(([own, value]) => [path + own.slice('cell'.length), value]);

@@ -17,6 +17,7 @@ export function describeSimilarProperties(columns: readonly FileColumn[], produc
       .flatMap(([name, { title = name }]) => [[toKey(title), name] as const, [toKey(name), name] as const]),
   );
   return [...titles].flatMap((title) => {
+    // Splits a title such as `CO2 (ppm)` into its label and its unit.
     const [label = '', unit] = title.split(/[([]([^()[\]]+)[)\]]$/);
     const name = missing.get(toKey(title)) ?? missing.get(toKey(label));
     if (name === undefined || Object.hasOwn(properties, title)) return [];

@@ -8,6 +8,9 @@
  * semicolons, tabs and line breaks, regardless of our quotes, so a formula after one of these needs an apostrophe too.
  */
 const innerStart = /([;\t\r\n])(?=[=+\-@'"])/g;
+/**
+ * Matches a string that needs no apostrophe: it starts with a letter, does not end in whitespace, and is not a boolean.
+ */
 const plainText = /^(?!(?:true|false)$)\p{L}(?:.*\S)?$/isu;
 
 /** Escapes a string so that a spreadsheet treats it as literal text. */

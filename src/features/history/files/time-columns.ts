@@ -70,6 +70,7 @@ export function findTimeColumns(head: TableHead, named: readonly string[] = []):
   const dates = findFilledWith(head, isDateCell).filter((at) => !clocks.includes(at));
   const chosen = named.map((name) => findNamed(titles, name));
   const ofDay = new Set([...clocks, ...findFilledWith(head, isHour)]);
+  // The user may name a date and a time-of-day column in either order. Sort the date first.
   const [first, second] = chosen.toSorted((one, other) => Number(ofDay.has(one)) - Number(ofDay.has(other)));
   const time =
     first !== undefined && !clocks.includes(first) ? first : chooseOne(titles, findCandidates(head, dates, clocks));

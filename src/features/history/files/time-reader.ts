@@ -56,6 +56,7 @@ export class TimeReader {
   readonly #zone: Zone | undefined;
   /** True if some numeric time cannot be a `compactDate`. All numeric times are then read as epoch timestamps. */
   #hasEpoch: boolean;
+  /** True if some date begins with its year, and so needs no order of day and month. */
   #hasYearFirst = false;
   /** The bare hours seen in a time-of-day column that the user has named. */
   readonly #hours = new Set<number>();
@@ -171,6 +172,7 @@ export class TimeReader {
   #numberToDate(number: string): string {
     const [, year, month, day, hour, minute = '00', second = '00'] = compactDate.exec(number) ?? [];
     if (year !== undefined) return `${year}-${month}-${day}${hour === undefined ? '' : `T${hour}:${minute}:${second}`}`;
+    // A spreadsheet's day number has five digits. A longer number is left unchanged, and is refused as an invalid time.
     if (/^\d{6}/.test(number)) return number;
     if (this.#epochDay === undefined) {
       throw invalid(
@@ -203,6 +205,7 @@ function cacheByDay(offsetAt: Offsets): Offsets {
     const day = Math.floor(timeMs / dayMs);
     let offsets = known.get(day);
     if (offsets === undefined) known.set(day, (offsets = [offsetAt(day * dayMs), offsetAt((day + 1) * dayMs)]));
+    // If the offset changes during this day, look up the exact time.
     return offsets[0] === offsets[1] ? offsets[0] : offsetAt(timeMs);
   };
 }

@@ -47,7 +47,7 @@ export class WideTable {
       }
       const cells = this.#paths.map((path) => {
         const value = Object.hasOwn(properties, path) ? properties[path] : undefined;
-        // Written with all its digits, it would be imported as a long integer.
+        // A huge float that is written with all its digits would be imported as a long integer, so use an exponent.
         if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
         if (typeof value !== 'string') return String(value ?? '');
         return toCell(value, this.#columns.get(path) === true || isMissing(value) || /^inf/i.test(value));

@@ -42,8 +42,8 @@ export interface EventRows {
 export interface IntakeOptions {
   readonly tenant: string | undefined;
   /**
-   * Returns false for a product that belongs to another history. It gets the product's cluster-wide name. @defaultValue
-   * all
+   * Returns false for a product that belongs to another history. It gets the product's cluster-wide name.
+   * @defaultValue all
    */
   readonly hasProduct?: ((product: string) => boolean) | undefined;
   /** Returns true if the store will immediately delete a report or an entry with this time. @defaultValue never */
@@ -112,7 +112,9 @@ export class HistoryIntake {
   #giveOwnTime({ points, entries }: EventRows, { topic, recordId }: RecordedEvent, times: OwnTimes): EventRows {
     const first = points[0] ?? entries[0];
     if (first === undefined) return nothing;
-    // For unique times, all entries of a kind count as one series, so that they keep their order.
+    // A series is the unit within which times must be unique: one property of a device, or all of its entries of one
+    // kind, so that they keep their order. The prefixes `!` and `.` and the length of the name keep series names
+    // distinct.
     const names = 'kind' in first ? [`!${first.kind}`] : Object.keys(first.properties).map((path) => `.${path}`);
     const series = names.map((name) => `${first.device.length} ${first.device}${name}`);
     const { timeMs, isFree } = times.take(series, first.timeMs, recordId);
@@ -145,6 +147,7 @@ export class HistoryIntake {
     const { quality } = report;
     if (!hasFields(quality) && isFlat(given)) return { points: [{ device, timeMs, properties: given }], entries: none };
     if (isTooHeavy(given)) return this.#drop(topic, tooHeavyMessage);
+    // `quality` marks values that the device does not vouch for. Only the good ones are stored.
     const { properties, count, dropped, why } = flattenReadings(goodValues(given, quality));
     if (why !== undefined) this.#options.onDrop(topic, dropped, why);
     return count === 0 ? nothing : { points: [{ device, timeMs, properties }], entries: none };

@@ -34,6 +34,7 @@ export class OwnTimes {
   readonly #last = new BoundedMap<number, number>(seriesMax);
   /** The time assigned to each recent record, by its id. */
   readonly #ofId = new BoundedMap<string, number>(idsMax);
+  /** Recording time of the last event that was given a time. */
   #recordedMs = -Infinity;
 
   constructor(saved: LastTimes = []) {

@@ -48,6 +48,7 @@ export function isValue(value: unknown): value is HistoryValue {
  * `bigint` is beyond 2^53, and zero has no sign.
  */
 export function findStorable(value: HistoryValue): HistoryValue | undefined {
+  // Adding zero turns -0 into 0.
   if (typeof value === 'number') return Number.isFinite(value) ? value + 0 : undefined;
   if (typeof value === 'boolean') return value;
   if (typeof value === 'string') return isShortText(value) && isWellFormed(value) ? value : undefined;
@@ -71,7 +72,7 @@ export function isShortText(text: string): boolean {
 
 /** Returns the JSON of a value if it has at most `textBytesMax` bytes. A much larger value is not serialized at all. */
 export function findStorableJson(value: unknown): string | undefined {
-  // The budget is in steps, and a byte of JSON takes fewer than two.
+  // `findShortJson` stops after this many steps of work, and one byte of JSON takes fewer than two steps.
   const json = findShortJson(value, 2 * readingLimits.textBytesMax);
   return json !== undefined && isShortText(json) ? json : undefined;
 }

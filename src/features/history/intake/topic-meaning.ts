@@ -33,7 +33,9 @@ interface Shape extends Pick<TopicMeaning, 'kind' | 'name'> {
  */
 export function findMeaning(topic: string, tenant: string | undefined): TopicMeaning | undefined {
   const segments = topicToSegments(topic);
+  // Remove a leading `/$tenant/NAME`, which must name the history's tenant.
   if ((segments[0] === '$tenant' ? segments.splice(0, 2)[1] : undefined) !== tenant) return undefined;
+  // The topics of an edge have a prefix of unknown length, so try each position.
   for (let start = 0; start < segments.length; start += 1) {
     const shape = findShape(segments.slice(start));
     if (shape === undefined) continue;

@@ -8,8 +8,8 @@ const noiseMax = 0.1;
 /** A jump of more than this many times the meter's previous increase is implausible as consumption. */
 const stepsMax = 10;
 /**
- * A stricter `stepsMax`, for cases in which other readings suggest that the jump is real, or the typical increase is
- * only a guess.
+ * A higher `stepsMax`, so that fewer jumps count as implausible. It is used if other readings suggest that the jump is
+ * real, or if the typical increase is only a guess.
  */
 const strictStepsMax = 1000;
 /**
@@ -38,6 +38,8 @@ export interface Meter {
  */
 export function undo(meter: Meter, reading: number): number {
   const { from, total, before, step = 0 } = meter;
+  // The meter is back at its total from before a presumed reset. Everything since then was counted from 0, so `from` is
+  // the amount to subtract.
   if (total !== undefined && isBackAt(total, meter, reading)) {
     Object.assign(meter, { from: total, total: undefined, before: undefined });
     return from;
@@ -66,8 +68,10 @@ function isBackAt(total: number, { from, step, before }: Meter, reading: number)
 function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, reading: number): boolean {
   const rise = reading - before;
   const keepsRising = rise > 0 && earlierStep > 0;
+  // The reading must be back near the level before the jump, compared with the size of the jump.
   if (!(keepsRising || isNear(before, reading)) || Math.abs(rise) > noiseMax * step) return false;
   if (keepsRising && step > nearZeroJumpMin * Math.max(earlierStep, rise)) return true;
+  // The jump must be implausibly large. So must the reading, because a small one is better explained by a reset.
   const thresholdMin = earlierStep > 0 ? stepsMax * earlierStep : strictStepsMax * rise;
   return thresholdMin > 0 && Math.min(step, reading) > thresholdMin;
 }

@@ -87,6 +87,7 @@ export class DeviceList {
   /** Records that a device has data on this day. */
   note(device: string, day: number): void {
     const known = this.#lastDays.get(device);
+    // An empty name stands for entries that belong to no device.
     if (device === '' || day <= (known ?? -Infinity)) return;
     this.#set(device, day);
     this.#revision += 1;

@@ -27,6 +27,7 @@ export const unsettledNote = 'some late reports may be left out, because only th
  * shorter one.
  */
 export function goneDaysToNotes(
+  // Days are counted since the Unix epoch. Raw readings were deleted for the days before `goneBeforeDay`.
   { firstKeptDay, goneBeforeDay }: { readonly firstKeptDay: number; readonly goneBeforeDay: number },
   { fromMs, toMs }: { fromMs: number; toMs: number },
 ): readonly string[] {

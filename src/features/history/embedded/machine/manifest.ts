@@ -109,7 +109,10 @@ export interface Manifest {
   readonly inboxNext: number;
   /** The latest recording time among the records before `inboxNext`. */
   readonly recordedMs: number;
-  /** Saved state of `OwnTimes`, for bursts of untimed records that may continue after `inboxNext`. */
+  /**
+   * The last timestamps that `OwnTimes` has assigned to reports without their own. A new leader continues from them,
+   * because a burst of such reports may go on after `inboxNext`.
+   */
   readonly lastTimes?: LastTimes;
   /** Number of the last flush. */
   readonly rank: number;
@@ -199,6 +202,7 @@ export function applyChange(manifest: Manifest, change: ManifestChange): Manifes
     ...(flush && { rank: flush.rank, inboxNext: flush.inboxNext, recordedMs: flush.recordedMs }),
     ...(flush?.lastTimes && { lastTimes: flush.lastTimes }),
     tables,
+    // A removal can be forgotten once every table has applied it.
     removals: [...removals].filter(([, rank]) => rank > purged),
     ...(goneBeforeDay > manifest.goneBeforeDay && { goneBeforeDay, goneRank: manifest.rank }),
     gaps: joinGaps(flush === undefined ? allGaps : endGaps(allGaps, flush.recordedMs)),
@@ -227,6 +231,7 @@ export function joinGaps(gaps: readonly HistoryGap[]): readonly HistoryGap[] {
     const before = sorted[at - 1];
     return before?.reason === gap.reason ? gap.fromMs - before.toMs : Infinity;
   });
+  // Gaps up to this distance are merged. It is chosen so that about `gapsMax` remain.
   const nearMs = Math.max(0, distances.toSorted((left, right) => (left > right ? -1 : 1))[gapsMax] ?? 0);
   const joined: HistoryGap[] = [];
   for (const gap of sorted) {
@@ -303,6 +308,7 @@ export function readManifest(value: unknown): Manifest {
   if (!isManifest(value)) {
     throw new ClusterError('incompatible', 'the history was written by a later release: update this node');
   }
+  // A `filler` only pads a commit, so that its stream starts a new file.
   const { filler: _filler, ...manifest } = value;
   return manifest;
 }
@@ -327,6 +333,7 @@ export function tablesToRuns(tables: readonly Table[]): readonly (readonly Table
   return runs;
 }
 
+/** Orders runs from old to new: settled runs before young ones, and then by rank. */
 function compareRuns(left: Table, right: Table): number {
   return Number(left.shelf === 'young') - Number(right.shelf === 'young') || left.rank - right.rank;
 }

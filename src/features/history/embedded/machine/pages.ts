@@ -64,6 +64,7 @@ export function refsToIndex(refs: readonly PageRef[]): Uint8Array {
   writer.u8(indexFormat);
   let before = '';
   for (const ref of refs) {
+    // The day is zigzag-encoded, because it can be negative.
     writer.varint(ref.day < 0 ? -2 * ref.day - 1 : 2 * ref.day);
     writeName(writer, ref.firstDevice, before);
     writeName(writer, ref.device, ref.firstDevice);

@@ -109,8 +109,9 @@ export function planJob(state: PlanState): Job | undefined {
   const freeing = findFreeing(state, groups, busy);
   if (freeing !== undefined) return freeing;
   const isIdle = (group: readonly Table[]): boolean => !group.some((table) => busy.has(table));
-  // Settle the oldest readings first. Late readings need the older ones of their day, which are invalidated both by
-  // expiry and by settling a later day that is outside the retention.
+  // Settle readings that have left the retention first, oldest day first. Their summaries are computed together with
+  // the settled readings of the same day, and those become invalid when they expire or when a later such day is
+  // settled.
   const oldest = groups.find((group) => hasExpiringReadings(group, state));
   if (oldest !== undefined) return isIdle(oldest) ? { kind: 'settle', tables: oldest } : findMerge(groups, busy);
   const due = groups.find((group) => isDue(group, state) && isIdle(group));
@@ -119,7 +120,10 @@ export function planJob(state: PlanState): Job | undefined {
   return routine ?? findRewrittenMerge(manifest) ?? findErasure(state, busy) ?? findMove(state, busy);
 }
 
-/** Finds a job that frees space while others are waiting for it. A waiting job must not block those. */
+/**
+ * Finds a job that frees disk space, while other jobs wait for space. It takes priority, because a waiting job would
+ * otherwise block it forever.
+ */
 function findFreeing(
   state: PlanState,
   groups: readonly (readonly Table[])[],
@@ -193,8 +197,9 @@ function findMerge(groups: readonly (readonly Table[])[], busy: ReadonlySet<Tabl
 }
 
 /**
- * Returns the tables of the newest runs, if `fanIn` of them have the same level. Runs between them are included, since
- * skipping one would change its position in the order.
+ * Returns the tables of the newest runs, if `fanIn` of them have the same level, which is the number of merges that a
+ * run has been through. Runs between them are included, since skipping one would change its position in the order. Only
+ * runs that are newer than every table for which `isBarrier` holds are considered.
  */
 function findNewestRuns(group: readonly Table[], isBarrier: (table: Table) => boolean): readonly Table[] | undefined {
   const taken: Table[] = [];
@@ -263,6 +268,7 @@ function findMove({ manifest, slackBytes }: PlanState, busy: ReadonlySet<Table>)
       ? [oldest]
       : [];
   });
+  // `purged` is the last flush whose removals a table has applied. Moving the table with the lowest shortens the list.
   const stale = manifest.removals.length > removalsMax ? findMinBy(manifest.tables, ({ purged }) => purged) : undefined;
   const table = [...candidates, stale].find((one) => one !== undefined && !busy.has(one));
   return table && { kind: 'move', tables: [table] };
@@ -270,6 +276,8 @@ function findMove({ manifest, slackBytes }: PlanState, busy: ReadonlySet<Table>)
 
 function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefined {
   const { manifest, running, nowMs, isUrgent, isFlushing = false } = state;
+  // `unerased` is set while removals wait for an erasure. `erasesBefore` is set during one, and has the sequence of
+  // each shelf before which all tables must be moved.
   const { unerased, erasesBefore } = manifest;
   if (erasesBefore === undefined) {
     const isTime = unerased !== undefined && (isUrgent || Math.abs(nowMs - unerased.sinceMs) >= erasureWaitMs);
@@ -316,5 +324,6 @@ export function endsTable(
   nextDay: number,
   today: number,
 ): boolean {
+  // A small table ends only if the boundary is near the present: between eight days ago and tomorrow.
   return table.bytes >= 64 * 1024 || (table.day <= today + 1 && nextDay >= today - 8);
 }
