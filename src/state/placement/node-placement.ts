@@ -48,11 +48,13 @@ export interface NodePlacementDeps {
   readonly logger: Logger;
   readonly exposeStacks: boolean;
   readonly transferBytesPerSecond: number;
+  /** Raises health warnings. */
   readonly concerns: Pick<NodeHealth, 'raise'>;
   readonly degraded: DegradedNodes;
   readonly startup: Pick<Startup, 'add'>;
   /** The state store; `undefined` on a node without a data directory. */
   readonly state: StateStore | undefined;
+  /** Holds the records of removed roles for a while, so that they can be restored. */
   readonly spared?: RetainedRecords | undefined;
   readonly dataDirectories: MemberDataDirectories;
   readonly zoneOf: ZoneOf;
@@ -66,20 +68,9 @@ export interface NodePlacementDeps {
 export type PlacementCounts = Readonly<Record<string, number>>;
 
 /**
- * Driver of placement on one node, created by the placement feature. Placement gives each key an owner node and
- * replicas. A *role* is one kind of keys, such as the objects of one type, and its keys move between nodes in groups
- * called *slots*.
- *
- * This class feeds `PlacementMachine` with messages (`PeerChannels`), ticks, and the *present* nodes, which are the
- * members that take part in placement (`PresentNodes`). It also routes outgoing calls (`KeyCaller`) and incoming ones.
- * It has a `HostedRole` for each role that this node has joined, and a `RoleView` for each role that it has joined or
- * called. A view has the nodes and slot owners that the shared table `placement` shows.
- *
- * It shuts down in two steps. `stop` hands all slots over and rejects further joins, while calls to other nodes still
- * work. `close` then fails the open calls and stops all I/O.
- *
- * A message reaches the state machine only if its sender's epoch is the present one. The exception is a slot message of
- * a node that is not present at all. Slot messages of a node that defines the role differently are dropped.
+ * An *epoch* identifies one run of a node. A message reaches the state machine only if its sender's epoch is the one
+ * that `PresentNodes` has. The exception is a slot message of a node that is not present at all. Slot messages of a
+ * node that defines the role differently are dropped.
  */
 export class NodePlacement implements Placement {
   readonly #deps: NodePlacementDeps;
@@ -187,7 +178,8 @@ export class NodePlacement implements Placement {
    */
   holdReplicas({ name, slots, strict }: SinkRole): boolean {
     if (this.#hostedRoles.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
-    // Claim `isLossless`, because the owners do the merging, and only they can say what a merge loses.
+    // `isLossless` says that merging after a partition drops no changes. A node that only holds replicas (`isCopyOnly`)
+    // never merges, so it sets the flag and leaves that judgement to the owners.
     this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });
     return true;
   }
@@ -217,6 +209,7 @@ export class NodePlacement implements Placement {
       throw new ClusterError('unavailable', `the old records of ${name} are still being deleted`);
     }
     const known = this.#findView(name);
+    // A cached view with another slot count is obsolete if no node has the role any more.
     const isUsable = known !== undefined && (known.slots === slots || known.nodes.size > 0);
     const view = isUsable ? known : this.#createView(name, slots);
     if (view.slots !== slots) {
@@ -310,7 +303,8 @@ export class NodePlacement implements Placement {
     const { table, clock } = this.#deps;
     await Promise.all(Array.from(this.#hostedRoles.values(), (hosted) => hosted.leave()));
     table.set(nodeRow, nodeRowValue(false));
-    // Calls keep arriving until the other nodes know that this node owns nothing.
+    // Calls keep arriving until the other nodes know that this node owns nothing, so wait until they have received its
+    // rows.
     await waitFor(clock, leaseMs, (done) => table.whenHeld(table.revision, done));
     await waitFor(clock, ownCallsWaitMs, (done) => this.#caller.drain(done));
   }
@@ -402,6 +396,7 @@ export class NodePlacement implements Placement {
     if (key === undefined || view === undefined) return;
     this.#ticker.wake();
     const value = change.kind === 'set' ? change.value : undefined;
+    // A key without `part` is the node's main row for the role. The others each list a part of the slots that it owns.
     if (key.part === undefined) {
       view.setNode(node.name, value);
       if (view.mismatched.size > 0) this.#warn(key.role, 'misfit');

@@ -49,6 +49,10 @@ export class OwnRows {
     return this.#row.phase;
   }
 
+  /**
+   * Publishes the whole row with this phase (`new`, `settled` or `leaving`). The other setters call it to publish their
+   * changes.
+   */
   setPhase(phase: RolePhase): void {
     this.#row = { ...this.#row, phase };
     this.#table.set(roleKey(this.#role), writeRoleRow(this.#row));
@@ -66,7 +70,8 @@ export class OwnRows {
   }
 
   /**
-   * Publishes whether the role is strict here now. `stance` has the mode that this node requests, and its other flags.
+   * Publishes whether the role is now *strict* on this node, that is, records its owners in the registry. `stance` has
+   * the mode that this node requests, and its other status flags.
    */
   setMode(strict: boolean, stance: RoleStance): void {
     if (strict === this.#row.strict && isSameStance(stance, this.#row.stance)) return;

@@ -67,10 +67,15 @@ export class PeerChannels {
     this.update([]);
   }
 
+  /** Sends a message that concerns the node as a whole, such as a lease request. */
   sendNode(node: string, message: NodeMessage): void {
     writeNodeMessage(this.#begin(node).writer, message);
   }
 
+  /**
+   * Sends a message about one slot (group of keys) of a role (kind of keys). The role's name is written only when it
+   * differs from that of the previous message in the item.
+   */
   sendSlot(node: string, role: string, message: SlotMessage): void {
     const channel = this.#begin(node);
     if (channel.role !== role) {
@@ -108,6 +113,9 @@ export class PeerChannels {
     };
   }
 
+  /**
+   * Handles a complete item: delivers it, or forwards it if this node is the relay. Returns false if it is malformed.
+   */
   #receive(from: NodeId, item: Uint8Array): boolean {
     const reader = new ByteReader(item);
     if (item[0] !== relayTag && item[0] !== relayedTag) return this.#deps.receive(from, reader);
@@ -143,6 +151,7 @@ export class PeerChannels {
       { kind: 'placement', interaction: 'channel', metadata: emptyBytes, data: emptyBytes, credit: 1 },
       { ...ignoringSink, onFail: reopen, onCancel: reopen, onCredit: () => this.#flush(node, channel) },
     );
+    // A string is the reason why the stream could not be opened.
     if (typeof stream === 'string') {
       this.#openLater(node);
       return;
@@ -163,6 +172,7 @@ export class PeerChannels {
     channel.stream?.complete();
   }
 
+  /** Returns the item to which the next message for a node is appended, and starts one if necessary. */
   #begin(node: string): ItemWriter {
     const channel = this.#channels.get(node);
     if (channel === undefined) return this.#relayItems.get(node) ?? this.#beginRelayItem(node);
@@ -263,6 +273,8 @@ class Channel implements ItemWriter {
     const { stream, writer } = this;
     if (stream === undefined) return true;
     if (writer.length > 0) {
+      // Fast path: nothing is queued, and `nextLent` sends from the writer's buffer, which can be reused as soon as the
+      // call returns.
       if (
         this.#items.length === 0 &&
         writer.length <= partBytes &&

@@ -8,8 +8,8 @@ import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.j
 export const placementMetrics = {
   owned: declareGauge<'role'>('scalebus_placement_owned', 'Slots that this node owns'),
   /**
-   * The failure of this node would lose the last changes of these slots. Another node may fail when this is 0
-   * everywhere.
+   * The failure of this node would lose the last changes of these slots. When the gauge is 0 on all nodes, the cluster
+   * can lose any one node without losing data.
    */
   incomplete: declareGauge<'role'>('scalebus_placement_incomplete', 'Owned slots without an in-sync follower'),
   moving: declareGauge<'role'>('scalebus_placement_moving', 'Owned slots that belong on another node'),
@@ -18,9 +18,10 @@ export const placementMetrics = {
     'Owned slots that began without the records of their last owner',
   ),
   /**
-   * Slots: `taken-over`, `handed-over`, `handover-failed`, `lost`, `partial`, `copy-silent`, and `no-holder` (no node
-   * here has the records of a strict slot). `merged-records`: both sides changed them. `dropped-changes`: a merge
-   * discarded one side of a record. `overflowed`: too many messages waited for a node.
+   * Events of slots: `taken-over`, `handed-over`, `handover-failed`, `lost`, `partial` (taken over without the last
+   * owner's records), `copy-silent` (a follower stopped responding), and `no-holder` (no reachable node has the records
+   * that a takeover requires). Events of a merge after a partition: `merged-records` (both sides changed a record) and
+   * `dropped-changes` (one side's change was discarded). `overflowed`: too many messages were queued for a node.
    */
   events: declareCounter<'event'>(
     'scalebus_placement_events_total',

@@ -97,7 +97,10 @@ export function methodsKey(role: string): string {
   return `methods ${role}`;
 }
 
-/** Encodes the `methods` row. Calls to methods beyond `listedMethodsMax` do not wait for this node. */
+/**
+ * Encodes the `methods` row, from which other nodes learn that this node can serve a method. Methods beyond
+ * `listedMethodsMax` are omitted, so calls to them do not wait for this node.
+ */
 export function writeMethods(methods: readonly string[]): Uint8Array {
   const writer = new ByteWriter(64);
   for (const method of methods.slice(0, listedMethodsMax)) writer.varint(hashText(method) >>> 0);
@@ -126,8 +129,8 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, 
   writer.varint(slots);
   writer.u8(copies);
   writer.varint(format);
-  // Publish a settled replica-only node as new. An earlier release would wait for a settled node to take its slots, but
-  // gives none to a new one.
+  // Publish a settled replica-only node as `new`, with the real phase in flag 8. A node of an earlier release does not
+  // know replica-only nodes: it would wait for a settled one to take slots, but assigns none to a new one.
   const isHidden = stance?.isCopyOnly === true && phase === 'settled';
   writer.u8(phases.indexOf(isHidden ? 'new' : phase));
   writer.u8(strict ? 1 : 0);
@@ -149,6 +152,8 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const strict = reader.u8() === 1;
   if (!reader.ok || version !== rowVersion || phase === undefined || !isValidSlotCount(row.slots)) return undefined;
   const isFailing = reader.remaining > 0 && reader.u8() === 1;
+  // The bytes after `strict` are optional, because earlier releases do not write them. The flags are listed at the top
+  // of this file.
   if (reader.remaining < 2) return { ...row, phase, strict, isFailing };
   const flags = reader.u8();
   const standing = standings[reader.u8()] ?? 'unknown';

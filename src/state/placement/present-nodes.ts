@@ -54,6 +54,7 @@ export class PresentNodes {
     const { table } = this.#deps;
     const found = new Map<string, number>();
     const stopped: string[] = [];
+    // Start with all other members. `isReady` removes those whose participation is known.
     this.#unknown = this.#others();
     for (const member of this.#unknown) {
       const row = table.rowsOf(member).get(nodeRow);
@@ -85,14 +86,14 @@ export class PresentNodes {
     if (this.#aloneSince !== undefined && now - this.#aloneSince < aloneMs) return false;
     if (this.#unknown.length > 0) this.#unknown = this.#unknown.filter((member) => !this.#isKnown(member));
     this.#unknownSince = this.#unknown.length === 0 ? undefined : (this.#unknownSince ?? now);
-    // Stop waiting after `unknownMs`: if only the link to a member is missing, the other nodes name it in their
-    // responses.
+    // Stop waiting after `unknownMs`. If the table is missing only because this node has no link to the member, the
+    // other nodes name that member in their responses to a takeover, so its consent is still required.
     return this.#unknownSince === undefined || (this.#epochs.size > 0 && now - this.#unknownSince > unknownMs);
   }
 
   /**
-   * Called when this node joins its first role. Restarts the wait for other nodes, which may be starting at the same
-   * moment.
+   * Called when this node begins to host its first role (kind of keys). Restarts the wait for other nodes, which may be
+   * starting at the same moment.
    */
   joined(now: MonotonicMs): void {
     if (this.#aloneSince !== undefined) this.#aloneSince = now;
@@ -105,7 +106,7 @@ export class PresentNodes {
 
   #others(): readonly NodeId[] {
     const { membership } = this.#deps;
-    // A fixed list has epoch 0 for members that nobody has reached yet.
+    // With a static member list, epoch 0 marks a member that no node has reached yet.
     return membership.members().filter(({ name, epoch }) => name !== membership.self.name && epoch > 0);
   }
 

@@ -96,10 +96,12 @@ export class RegistryLedger implements StrictLedger {
     return this.#hasSnapshot && !this.isOver && this.#session?.isValid === true ? this.#session.id : undefined;
   }
 
+  /** True if the role may have records from a time when it was not strict. */
   get followsPlain(): boolean {
     return this.#wasPlain || this.#endedAt > 0;
   }
 
+  /** True if the registry lists replicas for the slot, or its claim was deleted. */
   knows(slot: number): boolean {
     return (this.entryOf(slot)?.holders.length ?? 0) > 0 || this.#deleted.has(this.#slotPath(slot));
   }
@@ -117,6 +119,7 @@ export class RegistryLedger implements StrictLedger {
   }
 
   write(slot: number, claim: SlotClaim, ifRevision: number, done: LedgerWritten): void {
+    // Only the first write of a turn schedules the commit.
     if (this.#writes.push({ slot, claim, ifRevision, done }) > 1) return;
     this.#deps.clock.afterTurn(() => {
       const writes = this.#writes;
@@ -199,6 +202,7 @@ export class RegistryLedger implements StrictLedger {
       for (const change of event.changes) this.#change(change);
       return;
     }
+    // A snapshot replaces everything that is cached.
     this.#sessions.clear();
     this.#entries.clear();
     this.#deleted.clear();
@@ -214,6 +218,7 @@ export class RegistryLedger implements StrictLedger {
     this.unreadable.delete(path);
     if (path === this.#endedPath) this.#setEndedAt(change.type === 'delete' ? 0 : change.revision);
     else if (path === `${this.#path}/lost`) {
+      // An operator writes this value, so accept both a JSON array and names separated by commas or spaces.
       this.#lost = change.type === 'delete' ? [] : change.value.split(/[\s,"[\]]+/);
     } else if (change.type === 'delete') {
       this.#sessions.delete(path);
@@ -234,8 +239,8 @@ export class RegistryLedger implements StrictLedger {
   }
 
   /**
-   * Caches a claim, unless a newer one is known. Of a void claim only the term is retained, because tokens must keep
-   * growing.
+   * Caches a claim, unless a newer one is known. A void claim loses its session and replicas but keeps its term, whose
+   * counter is the fencing token and must keep growing.
    */
   #cacheEntry(path: string, entry: LedgerEntry): void {
     if (entry.revision <= (this.#entries.get(path)?.revision ?? 0)) return;
@@ -260,6 +265,7 @@ export class RegistryLedger implements StrictLedger {
       (this.entryOf(slot)?.revision ?? 0) > ifRevision;
     const open = batch.filter((write) => !isSuperseded(write));
     this.#finish(batch.filter(isSuperseded), undefined);
+    // If superseded writes explain the conflict, retry the others as one batch. Otherwise split the batch in half.
     const middle = open.length < batch.length ? 0 : Math.floor(open.length / 2);
     const parts = [open.slice(0, middle), open.slice(middle)].filter((part) => part.length > 0);
     await Promise.all(parts.map((part) => this.#commit(part)));
@@ -313,6 +319,10 @@ export class RegistryLedger implements StrictLedger {
     return entry?.value === claimToJson(first.claim) && entry.revision > first.ifRevision ? entry.revision : undefined;
   }
 
+  /**
+   * Logs an error: as a warning the first time, but only at debug level while the registry is still expected to be
+   * starting.
+   */
   #report(error: unknown): void {
     const isEarly = isStartWait(error, this.#deps.clock.now() - this.#startedAtMs);
     const level = isEarly || this.#hasWarned || this.#isClosed ? 'debug' : 'warn';

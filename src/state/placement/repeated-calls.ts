@@ -13,6 +13,7 @@ import type { SlotChanges } from './slot-changes.js';
  * `SlotCalls` uses this class. A `slot` is the group of keys to which the call's key belongs.
  */
 export class RepeatedCalls {
+  /** Deletes stored responses when they expire. */
   readonly sweeper: ResponseSweeper;
   readonly #clock: Clock;
   readonly #machine: RoleMachine;
@@ -60,6 +61,7 @@ export class RepeatedCalls {
     this.sweeper.written(slot, key);
   }
 
+  /** Returns the stored responses of a record, including those that were added in this turn and are not yet written. */
   #responses(slot: number, key: string): ResponsesChange {
     const pending = this.#changes.findPending(slot, key);
     if (pending instanceof ResponsesChange) return pending;
@@ -102,10 +104,12 @@ class JoinedCall implements ArrivedCall {
     return this.#first.deadlineAt;
   }
 
+  /** True when no attempt is waiting for the result any more. */
   get isOver(): boolean {
     return this.callers.every(({ isOver }) => isOver);
   }
 
+  /** Signals that the handler is about to run. */
   entered(): void {
     this.#first.entered?.();
   }
@@ -114,6 +118,7 @@ class JoinedCall implements ArrivedCall {
     this.#end((call) => call.respond(response));
   }
 
+  /** Redirects all attempts to another owner; `undefined` if it is unknown. */
   moved(owner: string | undefined): void {
     this.#end((call) => call.moved(owner));
   }

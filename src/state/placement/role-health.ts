@@ -62,6 +62,9 @@ export class RoleHealth {
   findWaiting({ slots, directory, ledger, absent, outsidersAhead }: RoleContext): RoleInfo['waiting'] {
     if (!this.#areStopped || ledger === undefined) return { slots: 0, nodes: [] };
     const unowned = slots.filter(({ index, ownership }) => (ownership ?? directory.ownerOf(index)) === undefined);
+    // If the registry (`ledger`) knows a slot, it waits for its listed replicas (`holders`), or for those that its last
+    // takeover named (`awaited`). Otherwise any absent node may have its records, as may the outsiders that reported
+    // newer changes (`outsidersAhead`).
     const nodes = unowned.flatMap(({ index, awaited }) =>
       ledger.knows(index) ? (awaited ?? ledger.entryOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
     );
@@ -175,6 +178,8 @@ export class RoleHealth {
         this.#describeJoining(ahead),
       );
     } else if (awaited.length > 0) {
+      // Only the keys of this map matter: the outsiders that are running. They are the same for every slot, so slot 0
+      // will do.
       const running = context.outsiders?.endsOf(0, context.now);
       const away = awaited.filter((node) => !context.view.present.has(node) && running?.has(node) !== true);
       this.#raiseStopped(

@@ -67,6 +67,8 @@ export class RoleMode {
     const isAgreed = this.#noteObjectors(now);
     const mayBegin = isAgreed && areAllHere && this.#objectors.size === 0;
     if (ledger === undefined) {
+      // If the modes are already mixed and all present nodes agree, the switch is under way, so do not wait for absent
+      // nodes.
       if (this.#mustBeStrict || mayBegin || (isAgreed && this.isMixed)) this.#open();
     } else this.#tickStrict(ledger, isAgreed, mayBegin, now);
     if (this.ledger === ledger) return false;
@@ -83,6 +85,9 @@ export class RoleMode {
     ledger.tick(now);
     this.isFirm = !ledger.isOver && (this.isFirm || ledger.hasReplicas);
     this.#hasEnded = ledger.isOver;
+    // Strict mode ends locally if the registry has voided the claims (`ledger.isOver`) and all nodes agree, or if no
+    // replica was listed yet and another node is against it. If the claims are void without agreement, a new ledger
+    // starts. Otherwise a switch begins by voiding the claims (`endClaims`).
     const mayEnd = (isAgreed && ledger.isOver) || (!this.isFirm && this.#isOpposed && !this.#mustBeStrict);
     if (mayEnd) this.ledger = undefined;
     else if (ledger.isOver && this.#rows.length > 0) this.#open();
@@ -126,6 +131,7 @@ export class RoleMode {
   get #mustBeStrict(): boolean {
     const rows = this.#rows;
     if (rows.some(({ strict, stance }) => !strict && stance === undefined)) return false;
+    // Strict mode has ended and no node wants it back, so rows that still say `strict` are only outdated.
     if (this.#hasEnded && !this.#deps.requestsStrict() && !rows.some(isStrictRequested)) return false;
     return rows.some(({ strict, stance }) => strict && (stance?.isFirm ?? true));
   }

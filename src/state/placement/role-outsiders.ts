@@ -59,12 +59,14 @@ export class RoleOutsiders implements Outsiders {
     this.#deps = deps;
   }
 
+  /** True while a response is outstanding and still worth waiting for. */
   areAwaited(now: MonotonicMs): boolean {
     return [...this.#refresh(now).values()].some(
       ({ ends, sinceMs }) => ends === undefined && now - sinceMs < responseWaitMs,
     );
   }
 
+  /** Returns each outsider's newest change of a slot, or `undefined` for one that has not responded. */
   endsOf(slot: number, now: MonotonicMs): OutsideEnds {
     return new Map(Array.from(this.#refresh(now), ([node, { ends }]) => [node, ends && (ends[slot] ?? [0, 0])]));
   }

@@ -79,7 +79,8 @@ export class RolePhases {
 
   #nextOfNew(now: MonotonicMs): RolePhase {
     const { limits, sessionGap } = this.#context;
-    // Settle immediately, or the node would hand the slots that it has retained to the first node that got a session.
+    // This node has kept its slots during a short gap between registry sessions. It settles immediately, or it would
+    // have to hand them to the first node that got a new session.
     if (this.#wasSettled && sessionGap.keepsSlots(now)) return 'settled';
     this.#wasSettled = false;
     this.#servingSince ??= now;
@@ -93,6 +94,7 @@ export class RolePhases {
   nextByDisk(phase: RolePhase, isFailing: boolean, now: MonotonicMs): RolePhase {
     if (!isFailing && phase !== 'leaving') return phase;
     const able = [...this.#view.nodes.values()].filter((row) => row.phase !== 'leaving' && row.isFailing !== true);
+    // Taking over needs two other nodes, or one if an owner may confirm changes without a follower.
     if (able.length < (this.#context.settings.confirmAlone ? 1 : 2)) return phase === 'leaving' ? 'new' : phase;
     if (!isFailing) return now - this.#failedAt < this.#pauseMs ? 'leaving' : 'new';
     if (phase !== 'leaving') {
@@ -157,6 +159,10 @@ export class RolePhases {
     return this.isReady && (missesMembers || !slots.some(({ ownership }) => ownership?.isPartial === true));
   }
 
+  /**
+   * Ends the wait after a restart (`isRestoring`) when the recorded nodes are back, another node is settled, or
+   * `restoreMs` has passed. `missesMembers` records the timeout.
+   */
   #checkRestored(now: MonotonicMs): void {
     const context = this.#context;
     const missing = [...this.#members].filter((node) => !this.#view.nodes.has(node));
@@ -166,8 +172,8 @@ export class RolePhases {
       const message = 'nodes that had records before the restart are missing: start them, and their records are merged';
       this.#logger.warn(message, { role: this.#view.name, missing });
     }
-    // A cluster that has kept running has owners. Settled nodes do not prove that: they may just have stopped waiting
-    // first.
+    // All nodes have restarted if no slot has an owner. Settled nodes would not prove that the cluster kept running,
+    // because they may just have stopped waiting before this one.
     const isRestart = context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined);
     // Nodes may return under new names, so their number decides whether all are present.
     if (isRestart && this.#view.nodes.size < this.#storedCount) this.missingNodes = missing;

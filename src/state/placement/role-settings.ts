@@ -4,12 +4,13 @@ import type { RoleSettings } from './machine/role-context.js';
 import type { RoleView } from './role-view.js';
 
 /**
- * Computes the replication settings in effect for a role of placement, which is one kind of keys. They follow from its
- * definition, the node's option `copies` (`nodeReplicas`), whether the role is strict now, and the releases of its
- * nodes.
+ * Computes the replication settings in effect for a placement *role*, which is one kind of keys. They follow from the
+ * role's definition, the node's option `copies` (`nodeReplicas`), the releases of its nodes, and whether it is now
+ * *strict*, that is, records its owners in the registry.
  *
- * `lease`: an owner responds only while another node vouches for it; strict roles use other leases instead.
- * `confirmAlone`: an owner without another node may confirm changes. `needsTwoHosts`: a change must be on two hosts.
+ * `lease`: an owner serves calls only while it holds a lease from another node; strict roles use leases from their
+ * replicas instead. `confirmAlone`: an owner may confirm changes without a second node. `needsTwoHosts`: a change must
+ * be stored on two hosts.
  */
 export function chooseSettings(
   definition: PlacementRole,
@@ -19,8 +20,8 @@ export function chooseSettings(
   const { copies: requested = nodeReplicas ?? 2, lease = true, stored = true } = definition;
   const needsTwoHosts = nodeReplicas !== undefined && stored && requested > 1;
   const { confirmAlone = !needsTwoHosts } = definition;
-  // Use three replicas only if no node runs an earlier release (its row has no `stance`), whose owners would dismiss
-  // the third replica at each handover. A strict role needs at least two.
+  // Three copies fall back to two while any node runs an earlier release (its row has no `stance`), because an owner of
+  // that release would drop the third replica at each handover. One copy is raised to two in a strict role.
   const isTwo = requested === 3 ? [...nodes.values()].some(({ stance }) => stance === undefined) : strict;
   return {
     copies: isTwo ? 2 : requested,

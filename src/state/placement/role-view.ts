@@ -21,7 +21,10 @@ export class RoleView {
    * The value is the node's row if it differs only in `strict`.
    */
   readonly mismatched: Map<string, RoleRow | undefined> = new Map();
-  /** The mode in effect on this node; `undefined` until it has joined. */
+  /**
+   * Whether the role is now *strict* on this node, that is, records its owners in the registry; `undefined` until this
+   * node has joined.
+   */
   strict: boolean | undefined;
 
   constructor(name: string, slots: number) {
@@ -50,7 +53,7 @@ export class RoleView {
 
   /**
    * Applies a node's row for the role; `undefined` if the row was removed. A node is compatible if it has as many
-   * slots, and either has the same mode or can change it, which a `stance` in its row shows.
+   * slots, and either has the same mode or can switch modes. Only releases that can switch write the `stance` field.
    */
   setNode(node: string, value: Uint8Array | undefined): void {
     const row = value === undefined ? undefined : readRoleRow(value);

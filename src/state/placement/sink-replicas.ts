@@ -79,6 +79,7 @@ export class SinkReplicas {
   }
 
   #scheduleCheck(): void {
+    // `atGrid` fires at the next multiple of the interval, so changes in quick succession share one check.
     this.#cancelCheck ??= atGrid(this.#deps.clock, checkIntervalMs, () => this.#check());
   }
 
@@ -111,7 +112,7 @@ export class SinkReplicas {
     const { placement, logger } = this.#deps;
     const { name, slots, strict } = role;
     const known = placement.findReplicaOnly(name) && this.#joined.get(name);
-    // Skip an unchanged role: each change of the list gets here for every rule, and a new definition makes the role
+    // Skip an unchanged role. Every change of the sink list runs this for every rule, and redefining a role makes it
     // scan all its slots.
     if (known?.slots === slots && known.strict === strict) return;
     try {

@@ -82,6 +82,7 @@ export class SlotCalls {
     const { machine, clock } = this.#deps;
     this.#held.delete(slot);
     for (const [index, call] of held.entries()) {
+      // `isOver`: the caller is no longer waiting for this call.
       if (call.isOver) continue;
       const now = clock.now();
       const mayRun = !this.#draining.has(slot) && machine.isServing(slot, now);
@@ -90,6 +91,7 @@ export class SlotCalls {
     }
   }
 
+  /** True if the slot has held calls that wait only for the budget of a later turn. */
   isBehind(slot: number): boolean {
     return this.#postponed.has(slot);
   }
@@ -113,6 +115,7 @@ export class SlotCalls {
     this.check(state.index);
   }
 
+  /** Puts the calls from index `from` on back at the front of the slot's queue, for a later turn. */
   #postpone(slot: number, held: ArrivedCall[], from: number): void {
     const added = this.#held.get(slot);
     this.#held.set(slot, from === 0 && added === undefined ? held : [...held.slice(from), ...(added ?? [])]);
@@ -155,8 +158,8 @@ export class SlotCalls {
 
   /**
    * Called by a module that has `calls` calls in a queue of its own. Returns true if it must not start them, because
-   * the slot is being handed over; `resume` is called when that is decided. They are not held back while another call
-   * is running, because it may be waiting for one of them.
+   * the slot is being handed over; `resume` is called when the handover has completed or was aborted. The queued calls
+   * are not held back while any other call is running, because that call may be waiting for one of them.
    */
   holdBack(slot: number, calls: number, resume: () => void): boolean {
     if (!this.#draining.has(slot) || this.#running[slot] !== calls) return false;
@@ -229,6 +232,7 @@ export class SlotCalls {
   #run(state: SlotState, arrived: ArrivedCall, now: MonotonicMs): void {
     const slot = state.index;
     const { id, key, body, from } = arrived;
+    // A call with an ID may be a resend. `begin` returns `undefined` if it is already running or has a stored response.
     const call = id === undefined ? arrived : this.#repeated.begin(slot, id, arrived);
     if (call === undefined) return;
     call.entered?.();
@@ -271,6 +275,10 @@ export class SlotCalls {
     else this.#deps.changes.whenConfirmed(slot, done);
   }
 
+  /**
+   * Stores the changes of a result, and sends its response (`answer`) when they are confirmed. `change` is for the
+   * call's own key, `others` for further keys of the slot, and `confirmed` is the module's callback.
+   */
   #confirm(slot: number, call: ArrivedCall, { answer, change, others, confirmed }: CallResult): void {
     const { changes } = this.#deps;
     const done = (replicaCount: number | undefined, cause?: unknown): void => {

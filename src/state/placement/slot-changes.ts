@@ -93,6 +93,8 @@ export class SlotChanges {
   whenConfirmed(slot: number, done: ConfirmCallback): void {
     const pending = this.#pending[slot];
     if (pending !== undefined) (pending.readers ??= []).push(done);
+    // The state machine returns true if there is nothing to wait for, and then does not call `done`. The count 1 only
+    // signals success.
     else if (this.#machine.whenConfirmed(slot, done)) done(1);
   }
 
@@ -117,7 +119,8 @@ export class SlotChanges {
     const changes: KeyChange[] = [];
     for (const { key, change, waiting } of pending.records) {
       try {
-        // Read the value as late as possible, because the module may have changed it again.
+        // `value` can be a getter. Read it as late as possible, because the code that made the change may have modified
+        // the record again.
         const { value } = change;
         checkValue(key, value);
         changes.push({ key, value });
@@ -130,7 +133,10 @@ export class SlotChanges {
     else if (this.#machine.whenConfirmed(slot, done)) done(1);
   }
 
-  /** Discards and fails the pending changes of a lost slot, which must not reach a later term. */
+  /**
+   * Discards and fails the pending changes of a slot that this node has lost. They must not be applied if it owns the
+   * slot again later.
+   */
   drop(slot: number): void {
     const pending = this.#pending[slot];
     this.#pending[slot] = undefined;

@@ -23,6 +23,8 @@ export function countSlots(role: string, context: RoleContext): SlotCounts {
     if (ownership === undefined) continue;
     counts.owned += 1;
     if (ownership.isPartial) counts.partial += 1;
+    // A degraded follower is a slow node for which confirmations do not wait, so `isComplete` ignores it. The slot
+    // still counts as incomplete until that node has all records (`live`).
     const isFilling =
       context.degradedFollower !== undefined && ownership.followers.get(context.degradedFollower)?.phase !== 'live';
     if (isFilling || !isComplete(context, ownership)) counts.incomplete += 1;
@@ -31,7 +33,7 @@ export function countSlots(role: string, context: RoleContext): SlotCounts {
   return { role, slots: context.slots.length, ...counts };
 }
 
-/** Counts the records of the module in owned slots. */
+/** Counts the records in owned slots, without placement's internal ones. */
 export function countRecords({ slots }: RoleContext): number {
   let records = 0;
   for (const { ownership, contents } of slots) {
@@ -41,7 +43,7 @@ export function countRecords({ slots }: RoleContext): number {
   return records;
 }
 
-/** Iterates over the module's records in a slot, and skips placement's internal ones. */
+/** Iterates over the records of a slot that pass `test`, and skips placement's internal ones. */
 export function* recordsOf(
   { contents }: SlotState,
   test?: RecordTest,

@@ -26,7 +26,10 @@ export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'tra
 /** The placement of a running node. */
 export interface RunningPlacement {
   readonly placement: Placement;
-  /** The newest change of each slot of a strict role in the data directory. */
+  /**
+   * Returns the newest change of each slot of a role in the data directory. Another node queries it before taking over,
+   * so that it does not continue with outdated records.
+   */
   readEnds(role: string): readonly SlotEnd[];
   /** Ends a role of which this node only holds replicas, and deletes them. */
   eraseReplicas(role: string): Promise<void>;
@@ -45,6 +48,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   const { environment, startup } = host;
   const { links, membership, rpc, placementTable: table } = host.clusterParts;
   const state = host.storage?.state;
+  // Records of deleted resources, which are retained for a while so that a rollback can restore them.
   const retained = retainedRecordsOf(host);
   const client = rpc.client(dataDirectoryContract);
   const { clock, logger } = environment;
@@ -65,6 +69,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     registry: () => host.api(registry),
   });
   const isStored = (role: string): boolean => state !== undefined && hasStoredRole(state, role);
+  // With the option `copies`, this node also holds replicas for rules that run on too few other nodes.
   const sinkReplicas =
     replicationFactorOf(host) === undefined
       ? undefined

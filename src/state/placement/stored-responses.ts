@@ -74,7 +74,10 @@ export function mergeResponses(sides: readonly RecordSide[]): Uint8Array {
   return writeResponses([...distinct.values()].slice(-responsesMax));
 }
 
-/** Deletes stored responses once their calls can no longer be repeated. */
+/**
+ * Deletes stored responses once their calls can no longer be repeated. Only the node that owns a record's *slot* (group
+ * of keys) deletes them.
+ */
 export class ResponseSweeper {
   readonly #machine: RoleMachine;
   readonly #clock: Clock;
@@ -103,8 +106,10 @@ export class ResponseSweeper {
       this.#due.delete(key);
       const state = this.#machine.context.slots[slot];
       if (state?.ownership === undefined) continue;
+      // An expiry time that is safe against jumps of the wall clock, so that no response is deleted early.
       const nowMs = cautiousMs(this.#clock);
       const isNeeded = readResponses(state.contents.records.get(key)?.value).some(({ untilMs }) => untilMs > nowMs);
+      // Do not write to a slot that is being handed over to another node; check it again later.
       if (isNeeded || state.ownership.handover !== undefined) this.written(slot, key);
       else this.#machine.write(slot, [{ key, value: undefined }], () => undefined, now);
     }

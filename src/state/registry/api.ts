@@ -124,7 +124,7 @@ export interface DirectoryEvent {
 /** An entry of this node in the directory. */
 export interface DirectoryHandle {
   readonly id: string;
-  /** Replaces the entry's metadata (`metadata`). */
+  /** Replaces the entry's metadata (its field `facts`). */
   update(metadata: DirectoryFacts): Promise<void>;
   leave(): Promise<void>;
 }

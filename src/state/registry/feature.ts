@@ -16,6 +16,8 @@ export const registry: Feature<RunningRegistry, NodeRegistry, RegistryHostOption
   onJoined: async (host) => {
     const { options, environment } = host;
     const { isGiven } = options.registry;
+    // A voter is a node that keeps the embedded registry by Raft, and has stored data in this table. It must load the
+    // registry now, as must a node whose program set the option `registry` (`isGiven`).
     const wasVoter = (host.storage?.state.table('registry').size ?? 0) > 0;
     await host.api(registry).attach(host.clusterParts, environment.logger, isGiven || wasVoter);
     if (isGiven) await awaitFirstSession(host.api(registry), options.registry, environment, host.stopRequested);

@@ -37,6 +37,7 @@ export async function awaitFirstSession(
       throw new ClusterError('unavailable', `the registry cannot be used: ${withoutCode(errorText(cause))}`, { cause });
     }
   };
+  // Retries continue while `isWanted` returns true, and draw on the shared retry budget named `registry`.
   const plan = { budget: 'registry', pause: retryMs, isWanted: () => !stopRequested.cancelled, onRetry };
   await retryWhile(clock, plan, () => registry.session());
 }

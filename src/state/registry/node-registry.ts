@@ -69,7 +69,8 @@ export class NodeRegistry implements Registry {
   readonly session: Registry['session'] = () => this.#call((registry) => registry.session());
   readonly lock: Registry['lock'] = async (...input) => {
     const lock = await this.#call((registry) => registry.lock(...input));
-    // Delay the node's stop while the lock is held, because work under a lock may belong to no handler, as in a timer.
+    // Delay the node's stop until the lock is lost or released. A graceful stop waits only for running handlers, and
+    // work under a lock may run outside of them, for example in a timer.
     onAbort(lock.lost, this.#holdStop());
     return lock;
   };

@@ -22,8 +22,11 @@ const key = {
 const lockHandle = fields({ name: required('the lock'), session: required('what /api/registry/lock has given') });
 
 /**
- * The registry's operations on the console's HTTP API. The commands in `commands/` bypass the node, and talk to the
- * voters.
+ * The registry's operations on the console's HTTP API. In each, `right` is the required permission, `answer` the
+ * handler, `commands` the equivalent CLI commands, and `differs` how the operation differs from them. `lent` holds the
+ * locks that the node takes on behalf of users.
+ *
+ * Without a login, the commands in `commands/` bypass this API and connect directly to the registry.
  */
 export const operations = [
   defineOperation({
@@ -150,6 +153,7 @@ async function* watchKeys(
   cancel.listen(() => queue.end());
   try {
     for await (const event of queue) {
+      // Check at every event, because the permission may be revoked while the stream is open.
       caller.require('view', 'registry');
       if (event.type === 'snapshot') {
         throw new ClusterError('compacted', 'changes are missing: read /api/registry again');

@@ -70,6 +70,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
   );
   await server.start();
   delayReadiness(host, server, rows);
+  // When the encryption key for secrets changes, the superseded values must also be erased from this voter's log.
   dataKeysOf(host).erasers.add(() => server.eraseHistory());
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
   const voters = (): readonly string[] => server.status.voters;
@@ -109,6 +110,8 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
 function delayReadiness(host: FeatureHost<RegistryHostOptions>, server: RegistryServer, rows: VoterRows): void {
   const { membership, registryTable } = host.clusterParts;
   const check = (): void => {
+    // `mayAwaitVote`: this node has not voted since its start. `owners.check` then finds out whether a listed address
+    // leads to this node.
     if (server.mayAwaitVote) server.owners.check(rows.addresses(), membership.members());
   };
   registryTable.listen(check);
@@ -136,7 +139,8 @@ class VoterRows {
   announce({ group, voters }: VoterStatus): void {
     // A node whose voter could not be opened knows only the voters of its options, and no registry.
     if (voters.length === 0 || group === '') {
-      // The disk was too full to found the registry. Remove its row, which would prevent the next attempt.
+      // If a row was announced before, the disk was too full to finish founding that registry. Remove the row, because
+      // it would prevent the next attempt.
       if (this.#group !== '') this.#table.remove(this.#group);
       this.#group = '';
       return;
@@ -151,9 +155,9 @@ class VoterRows {
   }
 
   /**
-   * The list of voters as each other voter knows it. A removed voter keeps its last list, so only the lists of nodes
-   * that all lists name count. If there is no such node, as when the lists have host names that were not dialed yet,
-   * all lists count.
+   * Returns the voter list that each other voter has announced. A removed voter keeps announcing its last list, so a
+   * list counts only if its author appears in all lists. If no author does, as when the lists have host names that were
+   * not dialed yet, all lists count.
    */
   currentLists(
     membership: Pick<Membership, 'findMember'>,

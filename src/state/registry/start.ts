@@ -101,7 +101,8 @@ function reportState(host: RegistryHost, now: RegistryState): void {
   }
   if (now === 'suspended' || now === 'reconnected') logger.info(`the connection to the registry is ${now}`);
   if (now !== 'lost') return;
-  // Voters that stop together lose their majority before the last one has ended.
+  // When all voters stop together, the majority is gone before the last node has finished stopping, so this loss is
+  // expected.
   if (host.stopRequested.cancelled) return logger.info('the session with the registry has ended while this node stops');
   if (host.options.registry.onLost !== 'stop') {
     return logger.warn('the session with the registry is lost, with its locks: the node waits for the registry');

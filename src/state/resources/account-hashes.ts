@@ -10,10 +10,12 @@ import type { Digest } from './read-sources.js';
 import { kindOf, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
 
 /**
- * Returns the *mark* of an account: a fingerprint that changes with its password hash, or `undefined` if the account is
- * not a resource. An API token stores the mark of its creator, so that a new password ends the token. The mark does not
- * reveal the salt, so passwords cannot be guessed against it. Keys and variables have no salt, so they do not affect
- * it.
+ * Returns the *mark* of an account: a fingerprint of its password hash, or `undefined` if the account is not a resource
+ * (a YAML document stored in the cluster). An API token stores the mark of its creator, so that a new password
+ * invalidates the token.
+ *
+ * The mark does not reveal the salt, so it is useless for guessing passwords. Login keys and passwords from variables
+ * have no salt, so they are not part of the mark.
  */
 export type FindPasswordMark = (account: string) => Promise<string | undefined>;
 

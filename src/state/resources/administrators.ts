@@ -17,9 +17,10 @@ const permissionFields = fields({ manage, roles, prefix });
 type Permissions = Resolved<typeof permissionFields>;
 
 /**
- * Prevents a change of the resources from locking out all administrators: the accounts that can use a console and
- * manage resources, and so can grant every other permission. An account with a `prefix` belongs to an edge, and does
- * not count. `ResourceEditor` calls this before each commit that its author has not confirmed with `--yes`.
+ * Prevents a change of the resources (the YAML documents stored in the cluster) from locking out all administrators:
+ * the accounts that can use a console and manage resources, and so can grant every other permission. An account with a
+ * `prefix` is the login of an edge, a remote site that syncs with this cluster, and does not count. `ResourceEditor`
+ * calls this before each commit that its author has not confirmed with `--yes`.
  */
 export class Administrators {
   readonly #clock: Clock;

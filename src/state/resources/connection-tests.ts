@@ -46,6 +46,7 @@ export class ConnectionTests {
 
   async testHere(draft: StoredResource): Promise<readonly ConnectionTest[]> {
     const { self, clock, findKind } = this.#deps;
+    // Count this test as one unit of a single shared quota, whose key is empty.
     const release = this.#backlog.add('', 1, testsMax);
     try {
       const document = await withYaml(clock, sourceOf(draft), () => openDocument(draft));

@@ -24,7 +24,8 @@ export const resources: Feature<RunningResources, NodeResources, ResourcesHostOp
   api: (host) => new NodeResources(() => host.use(resources), host.startup),
   onRunning: (host) => {
     host.api(registry).whenPresent(() => host.api(resources).start());
-    // The voters may be down. Run the locally stored resources until they are back.
+    // The registry may be unreachable. If this node has resources stored from an earlier run, start them without
+    // waiting for it.
     if ((host.storage?.state.table('resources').size ?? 0) > 0) host.api(resources).start();
   },
 });

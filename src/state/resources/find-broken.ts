@@ -110,11 +110,13 @@ async function* review(
   if (own[0] === undefined) return;
   const pause = createYield(deps.clock);
   const reviewer = follows.review(tenantOf(own[0].id));
+  // The applied documents that this kind refers to, such as products. The reviewer needs them first.
   const followed = resources.filter(({ id }) => given.has(id) && kindOf(id) === follows.kind);
   for (const one of followed) {
     await pause();
     await withDocument(deps, one, (document) => reviewer.take(document));
   }
+  // Review the applied documents of this kind, and the stored ones whose YAML mentions one of those.
   for (const one of followed.length > 0 ? own : own.filter(({ id }) => given.has(id))) {
     await pause();
     const source = sourceOf(one);

@@ -47,12 +47,15 @@ export async function findLosses<Change extends ResourceChange>(
     const { id } = change;
     await pause();
     const loss = await findLoss(deps, change, last.get(id), next.get(id));
+    // `loss.texts` describes the lost data, and `loss.limits` has the earlier limits that would retain it. Without them
+    // the loss cannot be undone.
     const limits = purged === undefined ? loss.limits : undefined;
     if (loss.texts.length > 0 && loss.limits !== undefined) {
       graces.set(id, { id, ...period, ...(limits && { limits }) });
     }
     described.push(loss.texts.length === 0 ? change : { ...change, deletes: loss.texts, ...(limits && undo) });
   }
+  // A purge also ends the grace periods that earlier commits began for these resources.
   for (const id of purged === undefined ? [] : new Set([...purged, ...changes.map((one) => one.id)])) {
     if (isInGrace(log, id, nowMs) && !(await mayRestore(deps, log.resources.get(id), next.get(id)))) {
       graces.set(id, { id, ...period });
@@ -62,8 +65,8 @@ export async function findLosses<Change extends ResourceChange>(
 }
 
 /**
- * Whether the change raises a limit. Such a change must not purge, because a store would delete by the lower limit
- * until it has the new one.
+ * Whether the change raises a limit, which is so if the reverse change would lose data. Such a change must not purge: a
+ * store that learns of the purge before the new limit would delete by the old, lower one.
  */
 async function mayRestore(
   deps: LossDeps,

@@ -20,11 +20,14 @@ const sweepIntervalMs = 10_000;
  */
 export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
   const { clock, logger } = host.parts;
+  // The stores query this object to learn whether the resource that owns some data still exists, or is in a grace
+  // period.
   const owners = dataOwnersOf(host);
   /** Whether the last complete sweep ran with no grace period active, so that nothing is left to delete. */
   let isClean = false;
   let [isSweeping, hasWarned] = [false, false];
   const check = async (): Promise<void> => {
+    // The resources with an active grace period. An entry without `limits` is a purge, which retains nothing.
     const ids = [...mirror.log.graces.keys()].filter((id) =>
       owners.listGraces(id).some(({ limits }) => limits !== undefined),
     );
@@ -46,6 +49,8 @@ export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
     isSweeping = false;
   };
   mirror.changes.add(() => {
+    // `fault` is set while the replica cannot be read. The stores get no source before the first good state, so they
+    // delete nothing.
     if (mirror.fault !== undefined || host.stopRequested.cancelled) return;
     owners.source ??= mirrorToSource(mirror);
     if (mirror.log.commits.at(-1)?.graces !== undefined) isClean = false;
@@ -67,6 +72,8 @@ function mirrorToSource(mirror: ResourceMirror): OwnerSource {
       );
       return found && { revision: found.revision, atMs: found.atMs, to: Number(found.note.slice(start.length)) };
     },
+    // Returns the periods in which the resource did not exist. `fromMs` is undefined if the start is unknown, and
+    // `toMs` is infinite if it is still deleted.
     listAbsences: (id) => {
       const absences: Absence[] = [];
       let fromMs: number | undefined;
@@ -93,6 +100,8 @@ async function removeBacklogs(host: FeatureHost): Promise<void> {
   const streams = host.find(streamsFeature)?.streams;
   const { local, sinks } = { ...streams?.parts };
   for (const stream of local?.names() ?? []) {
+    // A backlog stream belongs to a *sink*, a consumer of device reports, whose id is `KIND NAME`. It stays while any
+    // node may still list that sink.
     const [kind, name = ''] = backlogToSinkId(stream)?.split(' ') ?? [];
     if (kind === 'rule' && owners.isGone(`rule/${name}`) && sinks?.mayBeListed(kind, name) === false) {
       await streams?.remove(stream);

@@ -138,6 +138,7 @@ function readLogin(document: YamlDocument, source: Pick<ResourceSource, 'files'>
 
 /** Returns the literal password in a field's value, or `undefined` if the value refers to a variable. */
 export function findLiteral(text: string): string | undefined {
+  // `$${` is the escape for a literal `${`.
   return text.split('$${').every(isPlainSecret) ? text.replaceAll('$${', () => '${') : undefined;
 }
 

@@ -49,7 +49,8 @@ export function createKinds(
 ): Record<string, ResourceKind> {
   const { access } = host.options;
   /**
-   * Returns the time of the last commit if this node has learned of it so late that there may be logins from after it.
+   * Returns the time of the last commit if this node received it late. When an account or tenant is deleted, `access`
+   * uses that time to tell logins from before the deletion from those that came after it.
    */
   const findLate = (): LateChange | undefined => {
     const atMs = findCommitMs();
@@ -90,7 +91,8 @@ export function createKinds(
     },
     needs: (document) => (readAccount(document).roles ?? []).map((name) => `role/${name}`),
     start: async (document) => {
-      // Start the streams first: an edge with this account may connect immediately, and they serve it.
+      // Start the streams first. An edge (a remote site that syncs with this cluster) may connect with this account
+      // immediately, and needs them.
       await host.use(streams);
       setAccount(document);
       return {

@@ -72,6 +72,7 @@ export class LocalResource {
    */
   get shownState(): ResourceState {
     if (this.#state.state !== 'ready') return this.#state;
+    // `trouble` reports an external problem of a running resource, such as an unreachable server.
     const [problem, note] = [this.#running?.trouble?.(), this.#note()];
     if (problem !== undefined) return { id: this.#state.id, state: 'failed', reason: problem, running: true };
     return note === undefined ? this.#state : { ...this.#state, reason: note };
@@ -97,6 +98,7 @@ export class LocalResource {
 
   /** Sets the desired version and its kind. If `kind` is undefined, the resource should not run. */
   setDesired(kind: ResourceKind | undefined, desired: StoredResource = this.#desired): void {
+    // `digest` is a hash of the document's contents. `phase` is the lifecycle state of a tenant, such as `removing`.
     const isSame =
       kind === this.#kind && desired.digest === this.#desired.digest && desired.phase === this.#desired.phase;
     this.#desired = desired;

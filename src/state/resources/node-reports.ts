@@ -71,11 +71,13 @@ async function withFindings(node: HostNode, report: NodeReport): Promise<NodeRep
   };
 }
 
+/** `fault` is the error that keeps the mirror from reading the registry's resources, if there is one. */
 function readReport({ node, runner, mirror: { fault } }: ReportSources, targetRevision: number): NodeReport {
   const parts = [...node.startup.parts()];
   if (fault !== undefined) parts.push({ name: 'registry', state: 'failed', reason: withoutCode(fault.message) });
   const resources = runner.shownStates();
-  // Use `states`, not `shownStates`: an external outage must not fail every `apply`, or block a rolling restart.
+  // Use `states`, not `shownStates`, which also marks running resources as failed during an external outage. Such an
+  // outage must not fail every `apply`, or block a rolling restart.
   const states = new Set([...parts, ...runner.states()].map(({ state }) => state));
   if (runner.revision < targetRevision && fault === undefined) states.add('starting');
   const state = (['starting', 'failed'] as const).find((one) => states.has(one)) ?? 'ready';
@@ -131,10 +133,13 @@ async function fetchReport(node: HostNode, name: string, query: ReportQuery): Pr
     try {
       if (isCore) return { ...empty, state: 'unused', ...(await fetchWarnings(node, name)) };
       const waitMs = remainingMs();
+      // `retriedByCaller` tells the RPC layer that this loop retries a failure.
       const options = { node: name, timeoutMs: waitMs + responseTimeoutMs, [retriedByCaller]: () => remainingMs() > 0 };
       return await rpc.client(resourceContract).report({ ...query, waitMs }, options);
     } catch (error) {
       const status = node.members().find((member) => member.name === name)?.status;
+      // The node runs and offers its basic service, but no resource service, so it has no registry or is of an older
+      // release.
       const isUnused = status === 'alive' && offers('scalebus.node') && !offers(resourceContract.name);
       const isOver = remainingMs() === 0 || status === undefined || node.state !== 'running';
       if (isUnused && (isOver || clock.now() - start >= serviceWaitMs)) return { ...empty, state: 'unused' };

@@ -1,8 +1,12 @@
 /**
  * Declares the commands and HTTP routes for resources, the YAML documents that the cluster runs: `apply`, `diff`,
- * `get`, `rollback`, `status` and others. In each operation, `wire` describes the RPC method that does the work on a
- * node. `answer` handles the HTTP request, `relay` passes on the call of a command that uses a login instead of the
- * cluster key, and `tenants` translates a tenant's call. `findAble` selects the nodes whose release supports an input.
+ * `get`, `rollback`, `status` and others.
+ *
+ * In each operation, `wire` describes the RPC method that does the work on a node, and `right` is the required
+ * permission (`members`: only other nodes may call it). `answer` handles the HTTP request, `relay` passes on the call
+ * of a command that uses a login instead of the cluster key, and `tenants` translates a tenant's call. `findAble`
+ * selects the nodes whose release supports an input. `audit` and `recorded` say what the audit log gets, and `differs`
+ * how the route differs from the listed `commands`.
  */
 import { call } from '../../cluster/rpc/contract.js';
 import { ClusterError, readField, withoutCode } from '../../base/errors.js';
@@ -242,6 +246,7 @@ export const operations = [
           work,
           (given) => work.call(remove, given),
           input,
+          // Only a console reads `yes`, so add it only with a login. Otherwise use the form that all releases accept.
           (options) => (input.yes && work.usesLogin() ? { ids, ...options, yes: true } : toDeletion(ids, options)),
         );
       },
@@ -371,6 +376,7 @@ async function findIds(
 ): Promise<readonly string[]> {
   const { drafts, faults } = await readSources(await readFiles(input, work), () => '');
   if (faults.length > 0) throw combineErrors(faults);
+  // The arguments are either `KIND/NAME ...` or `KIND NAME ...`.
   const [kind = '', ...others] = input.resource;
   const named = kind.includes('/') || others.length === 0 ? input.resource : others.map((name) => `${kind}/${name}`);
   if (named.length + drafts.size === 0) throw new ClusterError('invalid-options', 'give KIND/NAME or --file PATH');

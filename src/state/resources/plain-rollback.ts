@@ -9,9 +9,11 @@ export function toPasswordFile(by: string): string {
 
 /**
  * Guards a *plain* rollback of resources, which names no revision and so undoes the last commit. Users and tenants can
- * commit at any time, so the operator may mean an earlier one. Throws `conflict` if the commit set a password, or
- * changed only resources of tenants and `filter` names none of them. The history does not record the sender, so such a
- * commit counts as a tenant's.
+ * commit at any time, so the last commit may not be the one that the operator has in mind.
+ *
+ * Throws `conflict` if that commit set a password, or if it changed only resources of tenants and `filter` names none
+ * of them. The history does not record who sent a commit, so any commit that touches only tenants' resources is assumed
+ * to be a tenant's.
  */
 export function checkPlainRollback({ revision, note, changes }: LogCommit, filter: string | undefined): void {
   const refuse = (what: string): ClusterError =>

@@ -143,6 +143,7 @@ function* toResource(
     throw invalid('a document has the fields kind and name; put a line with --- between two documents');
   }
   const files = pickFiles(document, given, ofSource);
+  // `value` has the parsed values, and `typed` the same fields with each scalar as the string that its author typed.
   const { value, typed } = yield* document.valuesInSlices();
   yield;
   const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
@@ -169,8 +170,11 @@ function* toResource(
     nodes: readSelection(nodes),
     needs: readList('needs', 'give resources, such as [stream/readings]', needs),
     files: Object.fromEntries(files),
-    // A different digest, because the same fields meant something else when their placeholders were literal strings.
+    // With variables the digest must differ from that of an older release, which stored the same fields with their
+    // placeholders as literal strings.
     digest: digest(hasVariables ? `${content} variables` : content),
+    // Older nodes read only `source`, and would misread variables or a tenant's document. They get a stub there, and
+    // the real YAML goes into `sourceWithVariables`.
     ...(hasVariables ? { source: sourceForOlderNodes, sourceWithVariables: source } : { source }),
   };
   const tenant = tenantOf(id);

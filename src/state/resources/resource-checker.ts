@@ -134,6 +134,8 @@ export async function checkInCluster(
   const take = (response: readonly Verdict[]): void => {
     for (const verdict of response) if (unchecked.delete(verdict.id)) verdicts.set(verdict.id, verdict);
   };
+  // An older node may accept a document only because it takes `${...}` for a literal. Discard that verdict if this node
+  // has the kind, and so can check the document itself.
   const isTrusted = ({ id, faults, knowsPlaceholders }: Verdict): boolean =>
     knowsPlaceholders === true ||
     faults.length > 0 ||
@@ -142,6 +144,7 @@ export async function checkInCluster(
   take(await checkHere(deps, uncheckedAt(self)));
   const pendingNodes = new Set(deps.others().filter((node) => uncheckedAt(node).length > 0));
   const responses = new Listeners<void>();
+  // One second, plus 2 ms for each document.
   const waitMs = 1000 + 2 * unchecked.size;
   for (const node of pendingNodes) {
     void deps

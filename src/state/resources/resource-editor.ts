@@ -90,7 +90,10 @@ const resourcesMax = 10_000;
 const lengthMax = 67_108_864;
 /** Limit on commit attempts. An attempt fails only if another node has committed first. */
 const triesMax = 50;
-/** Limit on the deletions in one registry commit. With `markersMax` it stays within etcd's limit of 128 writes. */
+/**
+ * Limit on the deletions in one registry commit. Together with `markersMax`, the limit on the keys that record deleted
+ * tenants, it stays within etcd's limit of 128 writes.
+ */
 const deletionsMax = 100;
 const markersMax = 25;
 /** Longer inputs are parsed one at a time, because their syntax trees together could fill the heap. */
@@ -136,7 +139,10 @@ export class ResourceEditor {
   readonly #pause: () => Promise<void>;
   readonly #hashes: AccountHashes;
   readonly #administrators: Administrators;
-  /** Cache of `show`. The console polls every few seconds, and parsing thousands of documents takes as long. */
+  /**
+   * Cache of `show`. The console polls every few seconds, and parsing thousands of documents again would take all of
+   * that time.
+   */
   readonly #shown = new WeakMap<StoredResource, Promise<string>>();
 
   constructor(deps: EditorDeps) {
@@ -225,6 +231,8 @@ export class ResourceEditor {
       if (given === undefined) checkPlainRollback(last, filter);
       const revision = given ?? last.revision - 1;
       const first = log.commits[0]?.revision ?? 1;
+      // If the history is complete, a rollback can go to revision 0, the empty state. Otherwise older commits were
+      // merged into the first one.
       const oldest = first === 1 ? 0 : first;
       if (!Number.isInteger(revision) || revision < oldest || revision > log.revision) {
         throw new ClusterError(
@@ -365,6 +373,8 @@ export class ResourceEditor {
     const reading = this.#createReading();
     const seen = mirror.log.resources;
     for (const one of restored) sources.push(await hashPasswords(one, seen, passwords, reading));
+    // Carry over what the YAML does not contain: passwords that users have chosen themselves, and the lifecycle phases
+    // of tenants.
     return amend(await this.#check(sources, used, isApplied), (drafts, now) => [
       ...keepChosenPasswords(drafts, seen, now),
       ...preservePhases(drafts, now),
@@ -377,7 +387,8 @@ export class ResourceEditor {
    */
   async #check(sources: readonly ResourceSource[], used: readonly StoredResource[], isApplied = false): Promise<Edit> {
     const { drafts, faults } = await readSources(sources, this.#deps.digest, this.#createReading());
-    // An unchanged document was checked before its commit, but perhaps not for placeholders.
+    // Skip the documents that are unchanged, because they were checked before their commit. Those with `${` are checked
+    // again, because an older release may not have checked their placeholders.
     const known = this.#deps.mirror.log.resources;
     const changed = Array.from(drafts.values(), ({ resource }) => resource).filter(
       (one) => !isSameResource(known.get(one.id), one) || one.source.includes('${'),
@@ -406,6 +417,7 @@ export class ResourceEditor {
     };
   }
 
+  /** Returns the newest log, or this node's replica if the registry cannot be reached and the replica is not empty. */
   async #newestKnown(): Promise<ResourceLog> {
     const { mirror } = this.#deps;
     try {
@@ -442,6 +454,7 @@ export class ResourceEditor {
       const { log, headRevision } = await mirror.current();
       const { note, next, isErased, given = [], ids = given.map(({ id }) => id) } = edit(log);
       const changes = compare(log.resources, next);
+      // A tenant that is being removed accepts no changes, except the erasure itself.
       if (isErased === undefined) refuseRemoving(changes, log.resources);
       if (author !== undefined && changes.length > 0) {
         await this.#administrators.requireOne(author, log.resources, next);

@@ -59,8 +59,8 @@ export interface Sealing {
 export type IsErased = (id: string) => boolean;
 
 /**
- * The newest head format, written only if a commit is encrypted. Older nodes then keep running what they have, and
- * write nothing.
+ * The newest head format, written only if a commit is encrypted. A node of an older release rejects it: that node keeps
+ * running the resources that it has, and writes nothing.
  */
 const format = 2;
 /**
@@ -153,6 +153,8 @@ export class ResourceLog {
       const isSame = remaining === stored && (sealing?.isForAll !== true || name.key === sealing.key);
       return isSame ? name : store(`${id}-${index}`, remaining);
     });
+    // Replace the merged commits with one base commit that has all resources at that revision, and the grace periods
+    // that are still running.
     const last = this.commits[merged - 1];
     if (last !== undefined) {
       const graces = [...sumGraces(this.commits.slice(0, merged)).values()]
@@ -179,6 +181,10 @@ export class ResourceLog {
     });
   }
 
+  /**
+   * Returns how many of the oldest commits to merge into one, or 0. The first commit is the previous base, and does not
+   * count towards the limit.
+   */
   #countMerged(): number {
     const sizes = this.#named.slice(1).map(({ parts }) => parts);
     let size = sizes.reduce((sum, parts) => sum + parts, 0);
@@ -206,6 +212,7 @@ function eraseFrom(commit: LogCommit, isErased: IsErased): LogCommit {
 function sumGraces(commits: readonly LogCommit[]): ReadonlyMap<string, readonly GracePeriod[]> {
   const byId = new Map<string, readonly GracePeriod[]>();
   for (const grace of commits.flatMap(({ graces = [] }) => graces)) {
+    // An entry without `limits` is a purge, which cancels the earlier grace periods.
     const earlier = grace.limits === undefined ? [] : (byId.get(grace.id) ?? []);
     byId.set(grace.id, [...earlier.slice(0, gracesMax - 1), grace]);
   }

@@ -24,13 +24,18 @@ export function listReplicas(
 ): boolean {
   const { strict, term } = ownership;
   if (strict === undefined) return true;
+  // Wait while another claim is being written, or until the records that this term (period of ownership) began with are
+  // on this node's disk; `stored` is -1 until then.
   if (strict.proposed !== undefined || ownership.stored < 0) return false;
   const inSync = chooseFollowers(context, ownership);
   if (inSync === undefined) return false;
   const { entry } = strict;
+  // With no in-sync follower, the only possible update is to clear `isLeased`, the flag that says that the owner serves
+  // only while every listed replica grants it a lease.
   if (inSync.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
   if (inSync.length > 0 && isSame(strict, inSync)) return true;
   const replicas = [context.self, ...inSync.map(({ node }) => node)];
+  // An epoch identifies one run of a node's process, so the next owner can see whether a replica has restarted.
   const epochs = replicas.map((node) => context.view.findEpoch(node) ?? 0);
   // Without a follower the old list stays. Reads then rely on the session alone, and the next owner waits for it to
   // end.
@@ -71,6 +76,9 @@ interface Proposal {
   readonly copies: readonly Follower[];
 }
 
+/**
+ * Writes a claim by compare-and-set. `copies` are the followers that it lists; if there are none, the old list stays.
+ */
 function propose(
   context: RoleContext,
   slot: SlotState,
@@ -90,7 +98,11 @@ function propose(
   });
 }
 
-/** The followers to list; `undefined` if the list should wait for one that is about to be in sync. */
+/**
+ * Returns the followers to list, or `undefined` if the list should wait for one that is about to be in sync. The result
+ * is empty unless a follower is *apart* (`isApart`): it is on another host than the owner, or the role does not require
+ * that. A degraded (slow) follower is omitted if another one is apart.
+ */
 function chooseFollowers(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
   const { replicaLeases, now, settings, degradedFollower } = context;
   const responding = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));

@@ -37,6 +37,7 @@ export class Replicator {
    */
   begin(slot: SlotState, ownership: Ownership): void {
     const { settings, view } = this.#context;
+    // `taken` has the history that each node reported when this node took the slot over.
     for (const [node, history] of ownership.taken) {
       const isSame = history.newest !== undefined && history.equals(slot.contents.history);
       if (!isSame || settings.copies === 1 || !view.present.has(node)) continue;
@@ -48,6 +49,7 @@ export class Replicator {
   /** Sends changes that were just applied to the followers, and calls `done` when they are confirmed. */
   change(slot: SlotState, ownership: Ownership, changes: readonly KeyChange[], done: WaitingChange['done']): void {
     const { followers } = ownership;
+    // `only` is set if there is exactly one follower, which is the common case.
     if (followers.only === undefined) {
       for (const follower of followers.values()) this.#sendChanges(slot, follower, changes);
     } else this.#sendChanges(slot, followers.only, changes);
@@ -59,6 +61,7 @@ export class Replicator {
   wait(slot: SlotState, ownership: Ownership, done: WaitingChange['done']): void {
     if (ownership.waiting.length === 0) ownership.progressAt = this.#context.now;
     ownership.waiting.push({ number: slot.contents.number, done });
+    // The revisions differ if the followers have not been checked since the nodes or settings last changed.
     if (ownership.reconciledRevision !== this.#context.revision) this.#prioritizeTransfers(ownership);
   }
 
@@ -69,6 +72,8 @@ export class Replicator {
     const desired = this.#desiredFollowers(slot, ownership);
     for (const node of desired) if (!followers.has(node)) this.follow(slot, ownership, node);
     const responding = followers.values().filter(({ node, isSilent }) => !isSilent && desired.includes(node));
+    // A responding follower is needed, on another host if the role requires that (`isApart`), unless the role may
+    // confirm changes alone.
     const isEnough =
       responding.some((one) => isApart(this.#context, one.node)) ||
       (desired.length === 0 && this.#context.settings.confirmAlone);
@@ -93,6 +98,7 @@ export class Replicator {
       node,
       attempt: this.#context.nextAttempt(),
       phase: 'greeted',
+      // Nothing is acknowledged yet, and the response to `follow` is outstanding from now on.
       held: -1,
       owesSince: now,
       isSilent: ownership.followers.get(node)?.isSilent ?? false,
@@ -124,9 +130,13 @@ export class Replicator {
       if (isKnown) this.#onOffer(slot, ownership, from, history);
       return isKnown;
     }
+    // Attempt 0 marks a report that the node sent on its own. From a live follower it means that the node no longer
+    // follows this owner, so its replication restarts.
     if (attempt === 0 && follower.phase === 'live') this.follow(slot, ownership, from);
     if (!isKnown || follower.attempt !== attempt || follower.phase !== 'greeted') return isKnown;
     if (history.equals(own)) this.#sendEmptyTransfer(slot, follower);
+    // Records that the follower already has are skipped, unless it has changes that the owner does not have, or an
+    // earlier transfer failed (`sendsAll`).
     else this.#sendRecords(slot, ownership, follower, isCovered && !ownership.sendsAll ? history : noHistory);
     return true;
   }
@@ -184,11 +194,14 @@ export class Replicator {
     return desired;
   }
 
+  /** Marks a follower as silent if its response is overdue, and then repeats `follow` or restarts its attempt. */
   #checkSilence(slot: SlotState, ownership: Ownership, follower: Follower): void {
     const { now, limits, effects } = this.#context;
     const owedMs = now - (follower.owesSince ?? now);
     const isAwaited = follower.transfer !== undefined && ownership.waiting.length > 0;
     if ((isAwaited ? this.#transfers.silenceMsOf(follower.node) : owedMs) < limits.silentMs) return;
+    // A background slot is empty and has no call waiting. Its messages queue behind others, so it gets the longer limit
+    // `askBehindMs`.
     if (owedMs < limits.askBehindMs && ownership.waiting.length === 0 && this.#context.isBackground(slot)) return;
     if (!follower.isSilent) effects.count('copy-silent');
     follower.isSilent = true;
@@ -253,10 +266,11 @@ export class Replicator {
 
 /** True if a node has changes that the owner is missing. */
 function needsNewTerm({ strict, taken }: Ownership, own: History, node: string, history: History): boolean {
-  // In a strict role, a change that the owner is missing was never confirmed.
+  // A strict slot takes over from a replica with all confirmed changes, so a change that the owner is missing was never
+  // confirmed.
   if (strict !== undefined) return false;
-  // The owner began without earlier records, and this node has them or shows that there were none. A new term then
-  // clears the mark that says they are missing.
+  // The owner began its term without the records of earlier owners, and its history is marked as partial. This node has
+  // those records, or shows that there were none, so a new term can clear the mark.
   if (completes(history, own) && taken.get(node)?.newest === undefined) return true;
   return !own.covers(history) && taken.get(node)?.equals(history) !== true;
 }

@@ -73,17 +73,23 @@ export type PlacementEvent =
  */
 export class RoleContext {
   readonly slots: SlotState[];
+  /** The cluster's members, as this node sees them. */
   readonly view: ClusterView;
+  /** This node's lease from its peers. Without it, others may have taken over its slots. */
   readonly lease: Lease;
+  /** The leases that followers grant to the owner of a strict slot. */
   readonly replicaLeases: ReplicaLeases;
+  /** The owner of each slot, as announced by the nodes. */
   readonly directory: OwnerDirectory;
   limits: PlacementLimits;
   readonly effects: RoleEffects;
   settings: RoleSettings;
   /** Set while the role is strict. */
   ledger: StrictLedger | undefined;
+  /** Allocates the memory of record values. */
   readonly memory: RecordMemory;
   readonly throttle: SlotThrottle = new SlotThrottle();
+  /** Orders the role's nodes for each slot. The first one should own it, and the next ones should replicate it. */
   ranking: Ranking;
   /** The time of the current input. */
   now: MonotonicMs;
@@ -100,7 +106,7 @@ export class RoleContext {
   missesMembers = false;
   /** In a strict role with records: the absent nodes that may have records too. */
   absent: readonly string[] = [];
-  /** Queries the members with a data directory that have not joined the role. */
+  /** Queries the *outsiders*: cluster members that have a data directory but have not joined the role. */
   outsiders: Outsiders | undefined;
   /** The outsiders that have kept a slot from getting an owner, because they may have later changes. */
   readonly outsidersAhead: Set<string> = new Set();
@@ -113,10 +119,10 @@ export class RoleContext {
   degradedFollower: string | undefined;
   /** True while another node of the role differs in `strict`, and one of the two is about to change. */
   isMixed = false;
-  /** On which side of a partition this node recently was. */
+  /** Whether this node was recently in the majority or the minority of a partition. */
   standing: Standing = 'unknown';
   readonly sessionGap: SessionGap = new SessionGap();
-  /** The other nodes of the role. Those of earlier releases have no `stance`. */
+  /** The other nodes of the role. `stance` is the status that a node announces; those of earlier releases have none. */
   peers: ReadonlyMap<string, { readonly stance?: { readonly standing: Standing } }> = new Map();
   #attempts = 0;
   /** On a stopping node, no handover times out before this time, so that a long call can finish. */
@@ -172,9 +178,9 @@ export class RoleContext {
   }
 
   /**
-   * The state of the other nodes, as a node without a registry session sees it: `away` if it is isolated or in a
-   * minority, `same` if all that respond have no session either, and otherwise `serving`. A node without a session
-   * shows itself as new.
+   * The state of the other nodes, as a node without a registry session sees it: `away` if this node is isolated or in a
+   * minority, `same` if all that respond have no session either, and otherwise `serving`. A node announces itself as
+   * new while it has no session, so `ranking.isNew` identifies those nodes.
    */
   get otherNodes(): OtherNodes {
     const { peers, ranking, replicaLeases, now } = this;
@@ -221,7 +227,10 @@ export class RoleContext {
     return node === this.self ? this.standing : (this.peers.get(node)?.stance?.standing ?? 'unknown');
   }
 
-  /** True if a slot has continued without its earlier records for so long that they would do more harm than good. */
+  /**
+   * True if a slot has run without the records of its earlier owners (since `partialAt`) for so long that merging those
+   * records now would do more harm than good.
+   */
   isPartialExpired({ partialAt }: SlotState): boolean {
     return partialAt !== undefined && this.now - partialAt > this.limits.partialMs && this.standing !== 'minority';
   }
@@ -238,6 +247,7 @@ export class RoleContext {
     this.effects.woken?.();
   }
 
+  /** Replaces the records of a slot that this node does not own. */
   replace(slot: SlotState, contents: SlotContents): void {
     invariant(slot.ownership === undefined, 'that the records of an owner are never replaced');
     const old = slot.contents;
@@ -246,6 +256,7 @@ export class RoleContext {
     this.effects.replaced(slot, old);
   }
 
+  /** Returns a new ID for a replication or transfer attempt, so that responses to older attempts can be ignored. */
   nextAttempt(): number {
     this.#attempts += 1;
     return this.#attempts;
@@ -262,14 +273,17 @@ export class RoleContext {
 /** The settings in effect for a role, derived from its module's definition. */
 export interface RoleSettings {
   readonly slots: number;
+  /** The number of nodes that store each slot, including its owner. */
   readonly copies: 1 | 2 | 3;
   /** Whether owners need the node's lease. False in a strict role, which uses the leases of its replicas instead. */
   readonly lease: boolean;
+  /** True if an owner without followers may confirm changes. */
   readonly confirmAlone: boolean;
   /** A change is confirmed only when two hosts have it, if the role has nodes on two. */
   readonly needsTwoHosts?: boolean;
   /** This node only holds replicas for the others, and owns no slot. */
   readonly isCopyOnly?: boolean;
+  /** True for a key that has the same constant value in every slot, so that a node stores the value only once. */
   readonly isShared?: ((key: string) => boolean) | undefined;
   readonly merge: MergeRecords;
 }

@@ -86,8 +86,8 @@ export class RoleMachine {
     const isSame = context.ranking.matches(candidates);
     const settings = JSON.stringify(context.settings);
     if (!isSame) context.ranking = new Ranking(candidates);
-    // Most updates from other nodes change neither ranking nor settings. A strict slot also depends on their epochs and
-    // on the status in their rows.
+    // Most updates from other nodes change neither ranking nor settings, and need no review. Strict slots always do,
+    // because they also depend on each node's epoch (which changes at a restart) and announced status.
     if (isSame && settings === this.#settings && context.ledger === undefined) context.stayAwake(now);
     else this.review(now);
     this.#settings = settings;
@@ -178,8 +178,8 @@ export class RoleMachine {
   }
 
   /**
-   * Releases all slots, because this node had no lease for so long that others may own them. The promises that it has
-   * collected are void too.
+   * Releases all slots, because this node had no lease for so long that others may own them. Takeovers in progress end
+   * too, because the promises that they have collected (to accept no older term) are void.
    */
   leaseOver(now: MonotonicMs): void {
     if (!this.context.settings.lease) return;
@@ -187,6 +187,8 @@ export class RoleMachine {
     for (const slot of this.context.slots) {
       slot.takeover = undefined;
       if (slot.ownership === undefined) continue;
+      // This node tries to take the slot again whatever its rank (`isOffered`), and its unconfirmed changes wait for
+      // that term.
       slot.carried = slot.ownership.waiting.splice(0);
       slot.isOffered = true;
       this.#lose(slot, slot.ownership);
@@ -215,6 +217,7 @@ export class RoleMachine {
       slot.ownership?.followers.delete(node);
       if (slot.givenTo === node) slot.givenTo = undefined;
       if (slot.following?.owner === node) {
+        // The owner is gone. An `offerAt` of 0 makes this node report its records to the next owner without delay.
         slot.following = undefined;
         slot.offerAt = 0;
       }
@@ -230,6 +233,7 @@ export class RoleMachine {
       const { ownership } = slot;
       if (ownership?.followers.has(node) === true) this.#replicator.follow(slot, ownership, node);
       if (slot.following?.owner === node) slot.offerAt = 0;
+      // A background slot repeats its takeover request (`ask`) only rarely, so have it sent again now.
       if (this.context.isBackground(slot)) slot.takeover?.askedAt.delete(node);
     }
   }
@@ -296,6 +300,10 @@ export class RoleMachine {
     this.#reconcile(slot);
   }
 
+  /**
+   * Handles a message about a slot. `change` carries the owner's changes to a follower, `held` acknowledges them, and
+   * `holding` reports which changes a node has. All other kinds belong to takeovers, handovers and transfers.
+   */
   receive(from: string, message: SlotMessage, now: MonotonicMs): void {
     const slot = this.context.slots[message.slot];
     if (slot === undefined) return;
@@ -417,6 +425,7 @@ export class RoleMachine {
       const isThrottled = mayWait && context.isThrottled(slot.index);
       if (isThrottled ? !context.throttle.mayStart() : mayWait && starts >= startsMax) this.#markDue(slot);
       else this.#reconcile(slot);
+      // Count only the slots that began replication work, which clears `reconciledRevision`.
       if (!mayWait || slot.ownership?.reconciledRevision !== undefined) continue;
       if (isThrottled) context.throttle.started();
       else starts += 1;
@@ -446,6 +455,8 @@ export class RoleMachine {
   /** Reconciles an owned slot. Returns true if it needs no further visit. */
   #reconcileOwned(slot: SlotState, ownership: Ownership): boolean {
     const { context } = this;
+    // A new term is needed if the role's strict mode has changed, or if the slot has waited too long for the records of
+    // an earlier owner.
     if ((ownership.strict === undefined) !== (context.ledger === undefined) || context.isPartialExpired(slot)) {
       this.#handovers.renew(slot, ownership);
       this.#handovers.reconcile(slot, ownership);
@@ -490,8 +501,8 @@ export class RoleMachine {
   }
 
   /**
-   * Handles an owned slot that is no longer in force. If it has lost only its session, it continues in the next one
-   * with its term, followers and pending changes.
+   * Handles an owned slot whose ownership is no longer valid. If only the registry session has ended, the slot
+   * continues in the next session with its term, followers and pending changes.
    */
   #renewOrLose(slot: SlotState, ownership: Ownership): void {
     const { context } = this;
@@ -510,7 +521,8 @@ export class RoleMachine {
 
   #isReplaced({ index }: SlotState, { term, strict }: Ownership): boolean {
     const { directory, self, view } = this.context;
-    // Other nodes accept the promise of an old owner only from the epoch that its claim names.
+    // This node has a new epoch (incarnation number) since it claimed the slot. Other nodes accept an old owner's
+    // promise only from the epoch that its claim names, so the claim is useless.
     if (strict !== undefined && term.epoch !== view.self.epoch) return true;
     const other = directory.ownerOf(index);
     return (
@@ -564,11 +576,12 @@ export class RoleMachine {
   #onRefused(slot: SlotState, term: Term): void {
     this.#takeovers.onRefused(slot, term);
     const { ownership } = slot;
-    // A node has promised a later term to another one, whose takeover then found that this node is the owner. A new
-    // term resolves that.
+    // A follower has refused this owner, because it promised a later term to a node whose takeover then stopped on
+    // finding this owner. Beginning an even later term makes the follower accept this node again.
     if (ownership !== undefined && compareTerms(ownership.term, term) < 0) this.#handovers.renew(slot, ownership);
   }
 
+  /** Handles `take`, with which another node hands the slot to this one. */
   #onTake(slot: SlotState): void {
     const { isStandingBy, settings } = this.context;
     if (slot.ownership !== undefined || slot.takeover !== undefined || isStandingBy || settings.isCopyOnly === true) {
@@ -579,6 +592,7 @@ export class RoleMachine {
     this.#reconcile(slot);
   }
 
+  /** Handles `collect`, with which the node that is taking the slot over requests this node's records. */
   #onCollect(slot: SlotState, from: string, attempt: number): void {
     const { promised, contents } = slot;
     if (slot.ownership !== undefined || promised?.node !== from) return;
@@ -589,6 +603,7 @@ export class RoleMachine {
   #onRecords(slot: SlotState, from: string, message: RecordsMessage): void {
     const { following } = slot;
     const { attempt, index, keep } = message;
+    // `got` acknowledges a chunk. A `keep` message has no records and needs no acknowledgement.
     if (!keep) this.context.effects.send(from, { kind: 'got', slot: slot.index, attempt, index });
     if (following?.owner === from && following.attempt === attempt) {
       this.#followings.onRecords(slot, following, message);

@@ -1,10 +1,13 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 
-/** Max time for which an owner without a session keeps its slots. After that, they are released. */
+/**
+ * Max time for which a node keeps its strict slots (groups of keys) after its registry session has ended. See
+ * `SessionGap`.
+ */
 export const sessionGapMsMax = 30_000;
 /**
- * How long a node still counts as responding after its last lease grant. This is less than a session takes to end, so
- * that a failed registry leader does not count.
+ * How long a peer still counts as responding after it last granted this node a lease. This is shorter than a session
+ * takes to expire, so a registry leader whose failure ended the sessions no longer counts as responding.
  */
 export const responseAgeMsMax = 4000;
 /**

@@ -21,10 +21,10 @@ export function chooseSources(all: readonly Source[]): readonly Source[] {
 }
 
 /**
- * Chooses the nodes that have the confirmed changes of a strict slot; none if they are absent. Normally that is the
- * listed replica with the most changes, because a truncated file looks intact. Earlier nodes are preferred. If there is
- * no list and the records may be from before the role became strict (`followsPlain`), the choice is the same as in a
- * role that is not strict.
+ * Chooses the nodes that have the confirmed changes of a strict slot; none if those nodes are absent. Normally that is
+ * one listed replica. The one with the most changes is chosen, because another may have lost the end of its file
+ * without noticing. Earlier nodes are preferred. If there is no list and the records may be from before the role became
+ * strict (`followsPlain`), the choice is that of `chooseSources`.
  */
 export function chooseStrictSources(
   all: readonly Source[],
@@ -34,7 +34,8 @@ export function chooseStrictSources(
   if (claim === undefined || claim.holders.length === 0) {
     return ledger.followsPlain ? chooseSources(all) : chooseUnlisted(all);
   }
-  // Each strict term is claimed first, so a replica with a later one shows that the claim is outdated.
+  // Every term of a strict slot writes its claim before it begins. So if a listed replica has a later term than the
+  // claim, the claim is outdated and its list does not apply.
   const isLater = ([node, { newest }]: Source): boolean =>
     claim.holders.includes(node) && (newest?.term.counter ?? 0) > claim.term.counter;
   if (all.some(isLater)) return chooseUnlisted(all);
@@ -45,6 +46,8 @@ export function chooseStrictSources(
   // Each corrupt replica had every confirmed change, so their union is missing only what all of them have lost.
   const corrupt = all.filter(([node, history]) => history.isDamaged && claim.holders.includes(node));
   if (corrupt.length === claim.holders.length) return corrupt;
+  // If every listed replica is corrupt or was declared lost by an operator, waiting is useless, so use the best data
+  // left.
   const isLostOrCorrupt = (node: string): boolean => ledger.isLost(node) || corrupt.some(([name]) => name === node);
   return claim.holders.every(isLostOrCorrupt) ? chooseUnlisted(all) : [];
 }

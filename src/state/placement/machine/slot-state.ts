@@ -24,7 +24,9 @@ import type { Term } from './term.js';
 export class SlotState {
   readonly index: number;
   contents: SlotContents = new SlotContents();
-  /** The newest term that this node has promised or seen. Older ones are refused. */
+  /**
+   * The newest term that this node has seen, or has promised to a node taking the slot over. Older ones are refused.
+   */
   promised: Term | undefined;
   /** Set while this node is taking the slot over. */
   takeover: Takeover | undefined;
@@ -43,9 +45,12 @@ export class SlotState {
   takeoverAt: number = Number.NEGATIVE_INFINITY;
   /** True if this node takes the slot whatever its rank: another node sent `take`, or this one owned it until now. */
   isOffered: boolean = false;
-  /** True if this node has left the slot to a node with more records. The next time it collects them itself. */
+  /**
+   * True if this node has left the takeover to a node with more records. It does so only once: the next time it fetches
+   * the records itself.
+   */
   wasPassedOn: boolean = false;
-  /** The node that probably owns the slot while no table says so. */
+  /** The node that probably owns the slot, used while the owner directory has no entry for it. */
   givenTo: string | undefined;
   /** The earliest time at which this node next reports its records to the owner with `holding`. */
   offerAt: number = Number.NEGATIVE_INFINITY;
@@ -56,7 +61,10 @@ export class SlotState {
    * that responded.
    */
   awaited: readonly string[] | undefined;
-  /** The newest change that each member without the role has reported. It is retained while that node restarts. */
+  /**
+   * The newest change reported by each cluster member that has a data directory but does not run this role (the kind of
+   * keys that the slot belongs to). An entry is retained while that node restarts.
+   */
   outsideEnds: Map<string, SlotEnd> | undefined;
 
   constructor(index: number) {
@@ -69,8 +77,9 @@ export class SlotState {
 }
 
 /**
- * A takeover in progress: this node sends `ask` to all others, and collects their promises and then the records that it
- * is missing.
+ * A takeover in progress. This node sends `ask` to all others. Each responds with a *promise* to accept no older term,
+ * which includes its *history*, a summary of the changes that it has. This node then fetches the records that it is
+ * missing.
  */
 export interface Takeover {
   readonly term: Term;
@@ -86,13 +95,14 @@ export interface Takeover {
   /** True if the owner in `entry` had certainly stopped serving when the takeover began. */
   readonly wasFree: boolean;
   /**
-   * The newest change on each member that has a data directory but not the role; only for a slot that the registry does
-   * not know. They are from the beginning of the takeover, because a member may promise and then join.
+   * The newest change on each member that has a data directory but does not run the role; set only for a slot that the
+   * registry does not know. It is a snapshot from the start of the takeover, because a member may send its promise
+   * first and join the role afterwards.
    */
   readonly outside: OutsideEnds | undefined;
   /**
-   * The listed replicas that have had the role since the takeover began. The promise of any other may say nothing about
-   * its disk.
+   * The listed replicas that have run the role ever since the takeover began. Any other replica may have sent its
+   * promise before loading its records from disk, so its history cannot be trusted.
    */
   joined: readonly string[];
   /** True once a replica has confirmed that the old owner has lost its lease. */

@@ -3,6 +3,7 @@ import { replicaLeaseMs } from './replica-leases.js';
 
 /** A role with up to this many slots is not throttled, because all of them together are little work. */
 export const unthrottledSlotsMax = 256;
+/** The initial and minimum limit of starts per tick. */
 const startsMin = 32;
 /** A longer gap between two ticks, which are due every 100 ms, shows that the event loop is busy. */
 const lateMs = 140;
@@ -22,7 +23,9 @@ export class SlotThrottle {
   #startsMax = startsMin;
   #starts = 0;
   #tickedAt = 0;
-  /** Since when every tick has left slots for the next one. */
+  /**
+   * Since when every tick has reached the limit and left slots for the next one; `undefined` if the last tick did not.
+   */
   #behindSince: number | undefined;
   #isBehind = false;
 
@@ -31,8 +34,8 @@ export class SlotThrottle {
     this.#behindSince = this.#isBehind ? (this.#behindSince ?? now) : undefined;
     if (this.#behindSince === undefined) this.#startsMax = startsMin;
     else if (now - this.#tickedAt > lateMs) this.#startsMax = Math.max(startsMin, this.#startsMax / 2);
-    // Do not grow earlier: nothing is written to the registry before the old owner's lease has expired, so until then
-    // the load does not show.
+    // The limit grows only after one lease duration. No takeover writes to the registry before the old owner's lease
+    // has expired, so until then punctual ticks say nothing about the load.
     else if (now - this.#behindSince >= replicaLeaseMs) this.#startsMax *= 1.5;
     this.#tickedAt = now;
     this.#starts = 0;

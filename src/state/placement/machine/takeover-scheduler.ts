@@ -73,9 +73,11 @@ export class TakeoverScheduler {
     const first = this.#firstWaiting;
     const from = first[awaited];
     first[awaited] = Infinity;
+    // Stop when a slot is deferred again for the same reason, which sets `first[awaited]`.
     for (let index = from; first[awaited] === Infinity; index += 1) {
       const slot = slots[index];
       if (slot === undefined) return;
+      // Only a slot with no owner and no takeover in progress can be waiting.
       if ((slot.ownership ?? slot.takeover ?? directory.ownerOf(index)) === undefined) this.#reconcile(slot);
       // The budget is used up, so the next step continues from there.
       if (first.step <= index) return;

@@ -45,7 +45,10 @@ export class Takeovers {
     this.#started = started;
   }
 
-  /** False while the response of a member that has not joined the role is still expected, which `begin` needs. */
+  /**
+   * False while `begin` must wait for a report from an *outsider*: a member that has a data directory, and so perhaps
+   * records, but has not joined the role (the kind of keys that the slot belongs to).
+   */
   mayBegin(slot: SlotState): boolean {
     return this.#findOutsiders(slot)?.areAwaited(this.#context.now) !== true;
   }
@@ -58,6 +61,7 @@ export class Takeovers {
     const highest = Math.max(slot.promised?.counter ?? 0, directory.highestOf(slot.index), entry?.term.counter ?? 0);
     const term: Term = { counter: highest + 1, node: view.self.name, epoch: view.self.epoch };
     slot.promised = term;
+    // This node stops being a follower, and forgets which node it assumed to be the owner.
     slot.following = undefined;
     slot.givenTo = undefined;
     slot.takeover = {
@@ -170,6 +174,7 @@ export class Takeovers {
   /** A node is gone, so its promise no longer counts. */
   nodeGone(slot: SlotState, node: string): void {
     const { takeover } = slot;
+    // The node that this one promised to is gone, so this node may start a takeover immediately.
     if (slot.promised?.node === node) slot.takeoverAt = 0;
     if (takeover === undefined) return;
     takeover.promises.delete(node);
@@ -186,6 +191,7 @@ export class Takeovers {
     const source = collection.sources.get(from);
     if (source === undefined || !addChunk(this.#context, slot, source, message)) return;
     collection.progressAt = this.#context.now;
+    // Only the last chunk has the sender's history.
     if (message.history === undefined) return;
     // The node has deleted its records since its promise.
     if (takeover.promises.get(from)?.equals(message.history) !== true) {
@@ -209,8 +215,8 @@ export class Takeovers {
   }
 
   /**
-   * Refreshes the views of the present nodes by sending them `ask`, each response to which brings the current view. A
-   * silent node may be awaited only because of another node's outdated view.
+   * Sends `ask` to the connected nodes again, because each response also reports which members its sender sees. The
+   * takeover may be waiting for an absent node only because a peer's last report still listed it.
    */
   #requestViews({ index }: SlotState, { term }: Takeover): void {
     const { view, effects, limits, now } = this.#context;
@@ -232,6 +238,7 @@ export class Takeovers {
     slot.awaited = undefined;
     if (following === undefined || compareTerms(following.term, term) < 0) {
       slot.following = undefined;
+      // Delay the report of this node's records (`holding`) until the new owner has had time to start.
       slot.offerAt = now + limits.askAgainMs;
       // If the old owner is still running, it must learn that it has lost its follower.
       if (following !== undefined) effects.send(following.owner, { kind: 'refused', slot: index, term });
@@ -262,9 +269,10 @@ export class Takeovers {
   }
 
   /**
-   * True if the old owner is fenced. In a strict role, promises count only if the old owner gave one too, if it has
-   * lost a lease, or if they were given after the end of its session. Restarts the takeover if the claim has changed or
-   * that session has ended since.
+   * True if the old owner is fenced, so that it cannot confirm further changes. In a strict role that holds if it was
+   * already inactive when the takeover began (`wasFree`), has promised too, or has lost the lease of a replica.
+   * Restarts the takeover if the claim has changed or the owner's session has ended since, because the promises are
+   * from before that.
    */
   #isFenced(slot: SlotState, takeover: Takeover): boolean {
     const { entry, wasFree, promises } = takeover;
@@ -278,8 +286,9 @@ export class Takeovers {
   }
 
   /**
-   * True if the old owner cannot serve without writing a new claim, which would make this node's claim fail. Otherwise
-   * it sends `oust` to the replicas.
+   * True if the old owner is *ousted*: a listed replica no longer grants it a lease, or it never listed its replicas.
+   * It then cannot serve without writing a new claim, which would make this node's claim fail. If that is unknown, this
+   * method queries the replicas with `oust`.
    */
   #isOusted({ index }: SlotState, takeover: Takeover): boolean {
     const { view, self, peers, effects, limits, now } = this.#context;
@@ -291,6 +300,7 @@ export class Takeovers {
     if (now - takeover.oustedAt < limits.askAgainMs) return false;
     takeover.oustedAt = now;
     for (const node of followers) {
+      // A node without `stance` runs an earlier release, which does not know `oust`.
       if (peers.get(node)?.stance === undefined) continue;
       effects.send(node, { kind: 'oust', slot: index, term, owner: entry.term });
     }
@@ -341,6 +351,7 @@ export class Takeovers {
     if (ledger === undefined) return chooseSources(all);
     if (this.#mayMissReplicas(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
     const chosen = chooseStrictSources(all, takeover.entry, ledger);
+    // `ahead` are the outsiders that have later changes than the chosen sources.
     const ahead = takeover.outside === undefined ? [] : findAhead(takeover.outside, chosen);
     for (const node of ahead) this.#context.outsidersAhead.add(node);
     return ahead.length > 0 ? [] : chosen;
@@ -356,7 +367,8 @@ export class Takeovers {
   }
 
   /**
-   * True if the registry does not know the replicas of a strict slot, and both of them may be among the absent nodes.
+   * True if the registry does not know the replicas of a strict slot, and at least two nodes are absent. A confirmed
+   * change is on two nodes, so the absent ones may be the only ones that have it.
    */
   #mayMissReplicas({ index }: SlotState): boolean {
     const { ledger, absent } = this.#context;
@@ -415,6 +427,7 @@ export class Takeovers {
     const term =
       entry === undefined && this.#needsPartialMark(slot, takeover, histories) ? toPartialTerm(requested) : requested;
     slot.promised = laterTerm(slot.promised, term);
+    // The module's own merge function applies only if the records may be from a time when the role was not strict.
     const isListed = entry !== undefined && (entry.holders.length > 0 || this.#context.ledger?.followsPlain !== true);
     const contents = collection?.union.finish(term, isListed ? keepNewest : settings.merge, memory);
     if (this.#context.isPartialExpired(slot)) slot.partialAt = undefined;
@@ -425,6 +438,7 @@ export class Takeovers {
     const ownership = new Ownership({ term, taken: promises, isPartial, entry }, now);
     for (const { done } of slot.carried.splice(0)) ownership.waiting.push({ number: slot.contents.number, done });
     slot.ownership = ownership;
+    // Report the replicas that the takeover waited for until an operator declared them lost.
     if (slot.awaited !== undefined) effects.gaveUp?.(slot.awaited);
     slot.awaited = slot.outsideEnds = undefined;
     effects.count('taken-over');
@@ -432,7 +446,10 @@ export class Takeovers {
     this.#started(slot, ownership);
   }
 
-  /** The histories of the nodes, without those that began alone and so have nothing of this cluster's past. */
+  /**
+   * The histories of the nodes, without those of *lone starters*: nodes that started with no peers, and so have nothing
+   * of this cluster's past.
+   */
   #withoutLoneStarters(slot: SlotState, takeover: Takeover): readonly History[] {
     const sources = this.#sourcesOf(slot, takeover);
     const all = sources.map(([node]) => this.#context.standingOf(node));
@@ -441,7 +458,10 @@ export class Takeovers {
       .map(([, history]) => history);
   }
 
-  /** True if no node has the records of the last owner that this node knows of. */
+  /**
+   * True if the new term is *partial*: no node has the records of the last owner that this node knows of. If no owner
+   * is known, that is assumed when members did not return after a restart, or when only corrupt records are left.
+   */
   #isPartial({ index }: SlotState, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
     const highest = directory.highestOf(index);

@@ -21,6 +21,10 @@ interface ChunkId {
   readonly index: number;
 }
 
+/**
+ * How far a transfer has got: the iterator over the slot's records, which the first chunk creates, and the index of the
+ * next chunk.
+ */
 interface Progress {
   records: Iterator<readonly [string, StoredRecord]> | undefined;
   index: number;
@@ -44,6 +48,7 @@ interface Route {
 export class Transfers {
   readonly #context: RoleContext;
   readonly #budget: RateLimit;
+  /** Limits the records sent in one step, so that other events get their turn. */
   readonly #step: StepBudget;
   readonly #routes = new Map<string, Route>();
 
@@ -141,6 +146,7 @@ export class Transfers {
     this.#step.spend(records.length + unchanged.length);
     route.open.push({ ...id, bytes, sentAt: this.#context.now });
     route.openBytes += bytes;
+    // The last chunk carries the slot's history, the summary of its changes, which also marks the end of the transfer.
     const history = isLast ? slot.contents.history : undefined;
     const { number } = slot.contents;
     this.#context.effects.send(to, { kind: 'records', ...id, number, records, unchanged, history, keep: false });
@@ -148,6 +154,7 @@ export class Transfers {
     return isLast;
   }
 
+  /** Collects the next chunk. For records that the receiver already has, only the key is sent, in `unchanged`. */
   #takeChunk(slot: SlotState, progress: Progress, known: History): Chunk {
     progress.records ??= slot.contents.records.entries();
     const chunk: Chunk = { records: [], unchanged: [], bytes: chunkHeadBytes, isLast: false };
@@ -173,5 +180,6 @@ interface Chunk {
   bytes: number;
 }
 
+/** Estimated encoding overhead of a chunk, and below that of a record. */
 const chunkHeadBytes = 64;
 const recordHeadBytes = 8;

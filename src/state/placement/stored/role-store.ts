@@ -116,6 +116,7 @@ export class RoleStore {
     return now - since >= failingMs || (this.#pending > 0 && now - this.#progressAt >= hangingMs);
   }
 
+  /** Loads the stored slots into `context`, and writes the repairs that loading has found necessary. */
   load(context: RoleContext): void {
     const plan = new WritePlan();
     const slots = this.#tables.load(context, plan);
@@ -141,6 +142,10 @@ export class RoleStore {
     this.#unstoredOf(slot).keys.add(key);
   }
 
+  /**
+   * Notes that a slot's contents were replaced as a whole, and collects the keys that differ. It stops at
+   * `atomicKeysMax`, because beyond that the whole slot is rewritten anyway.
+   */
   replaced(slot: SlotState, old: SlotContents): void {
     const unstored = this.#unstoredOf(slot);
     const { records } = slot.contents;
@@ -212,6 +217,7 @@ export class RoleStore {
     else this.#flush();
   }
 
+  /** True if the unstored changes may be written: the store is below its hard limit, or they do not make it grow. */
   #hasCapacity(): boolean {
     if (!isStoreFull(this.#deps.state, acceptedFactor)) return true;
     let growth = 0;
@@ -262,7 +268,8 @@ export class RoleStore {
     const { state, clock } = this.#deps;
     if (this.#pending === 0) this.#progressAt = clock.now();
     this.#pending += 1;
-    // End this turn, which has already copied the records of large slots.
+    // Large slots have deferred work (`plan.rest`). Begin it in a new turn, because this one has already spent time on
+    // copying their records.
     if (plan.rest.length > 0) await new Promise<void>((resolve) => endTurnWith(clock, resolve));
     for (const work of plan.rest) while (!this.#isClosed && work.next().done !== true) await nextTurn(clock);
     const isLong = plan.count > sameTurnKeysMax;
@@ -270,6 +277,7 @@ export class RoleStore {
       if (isLong) await nextTurn(clock);
       await this.#retry(async () => {
         await state.ready();
+        // `exempt` skips the state store's own size limit; `#hasCapacity` has already applied this class's limit.
         state.write(changes, 'exempt');
       });
     }
@@ -311,7 +319,10 @@ function estimateBytes({ bytes, records }: SlotContents): number {
   return bytes + 64 * records.size;
 }
 
-/** Changes that an owner has accepted, and the records of a node that fails, may fill the store to this multiple of its limit. */
+/**
+ * The hard limit, as a multiple of the state store's normal limit. The reserve is for changes that an owner has already
+ * accepted, and for the records taken over from a failed node.
+ */
 const acceptedFactor = 2;
 const retryMs = 100;
 const failingMs = 1000;

@@ -18,7 +18,10 @@ export interface UnstoredSlot {
 /** A sequence of writes to the state store. Each write is atomic, but a crash may come between two of them. */
 export class WritePlan {
   readonly writes: StateChange[][] = [];
-  /** Deferred work that adds the writes of large slots. It MUST run in order, and before the first write. */
+  /**
+   * Deferred work that adds the writes of large slots: generators that yield when the event loop should get a turn.
+   * They MUST run in order, and before the first write.
+   */
   readonly rest: Sliced<void>[] = [];
   /** The number of changes added so far. */
   count = 0;
@@ -154,6 +157,7 @@ export class SlotTables {
     };
     let side = head?.side ?? 0;
     slot.contents = new SlotContents(read(side), head?.history);
+    // `promised` is the newest term (period of ownership) that this node has seen. It refuses owners of older terms.
     slot.promised = head?.history.newest?.term;
     const isIntact = this.#isIntact(slot, head, ledger !== undefined);
     if (!isIntact) {
@@ -182,9 +186,11 @@ export class SlotTables {
   #isIntact({ index, contents }: SlotState, head: StoredHead | undefined, isStrict: boolean): boolean {
     if (head === undefined && this.#state.table(this.#format.headTable).has(`n${index}`)) return false;
     if (contents.isEmpty) return contents.records.size === 0;
-    // A slot that has lost its last write looks intact. A strict one must not continue from there while its other
-    // replica is absent.
+    // A slot that has lost its last write looks intact. So if the state store reports any lost write, a *strict* slot,
+    // which must never lose a confirmed change, counts as corrupt and has to wait for its other replica.
     if (isStrict && this.#state.loss !== undefined) return false;
+    // Earlier releases wrote no checksum. Then any corruption that the state store has found (`damageId`) counts
+    // against the slot.
     return head?.checksum === undefined ? this.#state.damageId === undefined : head.checksum === contents.checksum;
   }
 
@@ -217,6 +223,10 @@ export class SlotTables {
     return { table: this.#format.headTable, key: `n${slot}`, value: this.#format.writeNumber(number, checksum) };
   }
 
+  /**
+   * Appends the write or deletion of one record to `changes`, and returns that list. A shared value is written with its
+   * first reference, and deleted with its last.
+   */
   #change(table: string, key: string, record: StoredRecord | undefined, changes: StateChange[]): StateChange[] {
     const { sharedTable } = this.#format;
     const isShared = record !== undefined && this.#isShared(key);
@@ -258,6 +268,7 @@ function freezeAll(records: ReadonlyMap<string, PackedRecord>): Frozen[] {
   return frozen;
 }
 
+/** The cost of preparing a record, for `#shouldYield`: one unit, plus one for each 4 KiB. */
 function stepsOf(record: PackedRecord | undefined): number {
   return 1 + (record?.length ?? 0) / 4096;
 }

@@ -19,8 +19,8 @@ export function isStoreFull(state: StateStore | undefined, factor = 1): boolean 
 }
 
 /**
- * The name of a node that replicates a slot (group of keys) for this one, and has published that its state store is
- * full.
+ * Returns the name of a follower (replica node) of this slot (group of keys) that has published that its state store is
+ * full. Followers that are being replaced (`isRetiring`) are ignored.
  */
 export function findFullFollower({ slots }: RoleContext, view: RoleView, slot: number): string | undefined {
   for (const { node, isRetiring } of slots[slot]?.ownership?.followers.values() ?? []) {

@@ -15,13 +15,16 @@ import type { StoredRecord } from '../machine/record-memory.js';
 /** The stored metadata of a role as a whole. */
 export interface RoleMetadata {
   readonly slots: number;
-  /** The module's format version in which records were written. */
+  /** The version of the record format, as declared by the code that defines the role. */
   readonly format: number;
   /** The other nodes that may have records. */
   readonly members: readonly string[];
 }
 
-/** The head of a slot: which of its two record tables is in use, and the history of its records. */
+/**
+ * The head of a slot: which of its two record tables is in use, and its *history*, a summary of the changes that its
+ * records contain.
+ */
 export interface SlotHead {
   readonly side: number;
   readonly history: History;
@@ -35,7 +38,7 @@ export interface StoredHead extends SlotHead {
 /** The key of `RoleMetadata`. */
 export const metadataKey = 'role';
 
-/** A key that is present while the records are those of a strict role. */
+/** A key that is present while the role is *strict*, the mode in which the registry records the owners of its slots. */
 export const strictKey = 'strict';
 
 /** Names the tables of one role, and encodes and decodes their values. Decoding throws `incompatible`. */
@@ -88,6 +91,7 @@ export class StoredFormat {
     return writer.take();
   }
 
+  /** Encodes the value of `nSLOT`. It changes with every write, so it is stored apart from the larger head. */
   writeNumber(number: number, checksum: number): Uint8Array {
     const writer = this.#begin();
     writer.varint(number);
@@ -120,6 +124,10 @@ export class StoredFormat {
     return record?.[0] === 1;
   }
 
+  /**
+   * Decodes a record. `shared` is its value from `sharedTable`, and must be given exactly if the record is marked as
+   * shared.
+   */
   readRecord(bytes: Uint8Array, shared: Uint8Array | undefined): StoredRecord {
     const reader = new ByteReader(bytes);
     if (reader.u8() !== (shared === undefined ? 0 : 1)) reader.fail();

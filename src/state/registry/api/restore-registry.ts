@@ -63,11 +63,13 @@ export async function restoreRegistry(
   createId: () => string,
 ): Promise<void> {
   const voters = named.map(({ node, address }) => ({ node, address, id: createId() }));
+  // The new registry starts from a snapshot of all entries of the newest log, at the next index and in the next term.
   const [index, term] = [logOf(newest).last + 1, newest.vote.term + 1];
   const snapshot = { index, term, voters, data: applyAll(newest).toSnapshot() };
   const shared = { group: createId(), vote: { term, vote: '' }, snapshot, entries: [], commit: index };
   for (const [name, storage] of directories) {
     const own = voters.find(({ node }) => node === name);
+    // A directory that belongs to no voter gets `undefined`, which removes any registry data that it has.
     await replaceVoter(storage, own && { ...shared, id: own.id });
   }
 }

@@ -40,8 +40,10 @@ export async function copyRegistry(source: CopySource, target: Registry, options
   if (copied.size > 0 && !options.overwrite) {
     throw new ClusterError('conflict', `the target has ${copied.size} keys; add --overwrite to replace all of them`);
   }
+  // The source's revision at the last pass; -1 before the first.
   let revision = -1;
   for (let isLast = false; !isLast;) {
+    // Without `until` there is one pass. With it, one more pass runs after the abort, to copy the final changes.
     isLast = until?.aborted ?? true;
     if ((await revisionOf(source)) !== revision) {
       const listing = await source.list('/');
@@ -75,6 +77,7 @@ function difference(before: ReadonlyMap<string, string>, after: ReadonlyMap<stri
 
 function split(writes: readonly RegistryWrite[]): RegistryWrite[][] {
   const parts: RegistryWrite[][] = [];
+  // Starts at infinity so that the first write opens a commit.
   let characters = Infinity;
   for (const write of writes) {
     const size = write.path.length + (write.type === 'put' ? write.value.length : 0);
@@ -89,8 +92,9 @@ function split(writes: readonly RegistryWrite[]): RegistryWrite[][] {
 }
 
 /**
- * Raises the target's revision to at least `revisionMin`. Fencing tokens are revisions, and a database that has seen an old
- * token would refuse all lower ones. Only a write raises the revision of etcd.
+ * Raises the target's revision to at least `revisionMin`. Fencing tokens are revisions, and a database that has seen an
+ * old token would refuse all lower ones. Stores such as etcd cannot set their revision, so this function writes a dummy
+ * key until it is reached.
  */
 async function raiseRevision(target: Registry, revisionMin: number, report: CopyOptions['report']): Promise<void> {
   let revision = await revisionOf(target);

@@ -21,6 +21,10 @@ export class HeldLock implements RegistryLock {
   readonly token: number;
   readonly condition: RegistryCondition;
   readonly #place: QueuePlace;
+  /**
+   * The listeners and timers of the lock. The subscription is closed when the lock ends, so `closed` doubles as that
+   * state.
+   */
   readonly #listeners = new Subscription();
   /** The controller of `lost`. Created on first use, because many holders never read it. */
   #lost: AbortController | undefined;
@@ -60,6 +64,8 @@ export class HeldLock implements RegistryLock {
     };
     const watching = watchPath(context, this.#place.path).subscribe({
       next: (event) => {
+        // The first event is a snapshot that should show the key unchanged. Any other event means that the key was
+        // deleted or overwritten.
         if (event.type === 'snapshot' && event.entries[0]?.revision === this.token) return;
         lose(new ClusterError('conflict', `the key of lock ${this.name} was deleted`));
       },

@@ -35,6 +35,7 @@ interface LockRequest {
 export class Locks {
   readonly #context: ClientContext;
   readonly #session: () => Promise<RegistrySession>;
+  /** Aborted when the node begins to drain, which is the first step of its shutdown. */
   readonly #drained: AbortSignal | undefined;
   #serial = 0;
 
@@ -62,8 +63,8 @@ export class Locks {
     const end = (reason: ClusterError): void => ended.abort(reason);
     const cancel = (cause: unknown): void =>
       end(new ClusterError('cancelled', `the wait for lock ${name} was cancelled`, { cause, ran: false }));
-    // Refuse the lock on a drained node: its session is about to end, and the next holder would start in the middle of
-    // this one's work.
+    // Refuse the lock on a draining node. Its session is about to end, so the next holder would start while this one is
+    // still working.
     const refuse = (): void =>
       end(new ClusterError('stopped', `lock ${name} was not granted, because this node stops`, { ran: false }));
     const listeners = [
@@ -112,6 +113,7 @@ export class Locks {
       let listing = await unlessAborted(place.enter(value), signal);
       onQueued();
       for (;;) {
+        // `own` is this contender's key, and `before` the one directly ahead of it in the queue.
         const { own, before } = place.locate(listing);
         if (before === undefined) return new HeldLock(this.#context, place, name, own.created);
         if (!mayWait) throw notGranted(name, 0);
@@ -126,6 +128,7 @@ export class Locks {
   }
 }
 
+/** Returns the holder: the oldest key with a session. Keys without one are not contenders. */
 function findHolder(queue: Iterable<RegistryEntry>): Leader | undefined {
   let holder: Leader | undefined;
   for (const { value, created, session } of queue) {

@@ -131,6 +131,7 @@ export class RegistryClient implements Registry {
 
   async commit(commit: RegistryCommit): Promise<CommitResult> {
     const result = await this.#context.backend.commit(commit);
+    // A key that this commit has overwritten or deleted must not be restored with its old value in the next session.
     for (const { path } of result.committed ? commit.writes : []) {
       if (this.#ephemeral.has(path)) await this.#ephemeral.forget(path);
     }
@@ -193,11 +194,14 @@ export class RegistryClient implements Registry {
       checkObject('option lock', 'give the lock itself, with its condition', readField(lock, 'condition'));
       conditions.push(lock.condition);
     }
+    // A write that replaces a restorable ephemeral key with anything else ends its restoring. That happens before the
+    // commit, so that a concurrent restore cannot bring the old value back, and is undone if the commit is refused.
     const endsRestoring = (ephemeral !== true || lock !== undefined) && this.#ephemeral.has(path);
     const undo = endsRestoring ? await this.#ephemeral.forget(path) : undefined;
     const result = await this.#context.backend.commit({ conditions, writes: [write] });
     if (result.committed) return result.revision;
     undo?.();
+    // A commit without conditions is refused only if the session that it names has ended.
     if (conditions.length === 0) throw new ClusterError('unavailable', 'the session has ended; try again');
     const reasons = lock === undefined ? [] : ['the lock is no longer held'];
     if (ifRevision !== undefined) reasons.push(ifRevision === 0 ? 'it exists' : `its revision is not ${ifRevision}`);

@@ -9,9 +9,11 @@ export const retryMs = 200;
 /** Retries an idempotent call during an outage, until the signal is aborted. */
 export function retryUntilAborted<T>(clock: Clock, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   const plan: RetryPlan = {
+    // The name of the retry budget that these calls share.
     budget: 'registry',
     pause: retryMs,
     isIdempotent: true,
+    // No deadline until the signal is aborted. An abort then ends the retries, and `wake` cuts the current pause short.
     untilMs: () => (signal.aborted ? -Infinity : Infinity),
     wake: (done) => onAbort(signal, done),
   };

@@ -99,6 +99,7 @@ const fieldsByType = {
 
 function isDirectoryEntry(value: unknown): value is DirectoryEntry {
   return Object.entries(fieldsByType).every(([type, fields]) =>
+    // `?? undefined` keeps `null` from passing as an object.
     fields.every((field) => typeof (readField(value, field) ?? undefined) === type),
   );
 }

@@ -64,6 +64,7 @@ export class SessionManager {
     while (!stopped.aborted) {
       try {
         const { lost } = await this.session();
+        // Wait until the session is lost. The promise never settles, so this ends by throwing the abort reason.
         await unlessAborted(new Promise(() => undefined), lost);
       } catch (error) {
         logger.debug('no session with the registry', { error });
@@ -108,6 +109,8 @@ export class SessionManager {
     const old = this.#session;
     if (old === undefined) return;
     old.end();
+    // A session counts as invalid here a fifth of its timeout before the registry may end it. That fifth is the safety
+    // margin.
     const marginMs = Math.min(old.remainingMs, old.sessionMs / 5);
     if (marginMs > 0) await unlessAborted(sleep(clock, marginMs), stopped);
     await backend.closeSession(old.id);
@@ -125,13 +128,15 @@ export class SessionManager {
     await sleep(clock, Math.max(0, requestedAt + heartbeatMs - clock.now()));
     while (session.isValid) {
       const sentAt = clock.now();
-      // Align renewals to a time grid: those that arrive together share one confirmation round of the voters.
+      // Renew at multiples of `heartbeatMs` on the wall clock (the *grid*), as all nodes do. The registry's leader can
+      // then confirm the renewals that arrive together in one round trip to its followers.
       const nextAt = nextOnGrid(clock, heartbeatMs);
       const cancel = clock.setTimer(after(sentAt, heartbeatMs), suspend);
       try {
         if (await backend.renewSession(session.id).finally(cancel)) session.renewed(sentAt);
         else session.end();
         change(['suspended'], 'reconnected');
+        // If the renewal took so long that the next one is already due, send that one immediately.
         await (clock.now() < nextAt
           ? new Promise<void>((due) => void atGrid(clock, heartbeatMs, due))
           : sleep(clock, 0));

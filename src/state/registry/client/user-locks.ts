@@ -2,7 +2,7 @@ import { ClusterError } from '../../../base/errors.js';
 import type { RegistryBackend, RegistryEntry } from '../api/registry-backend.js';
 import { nameToPath } from '../api/registry-checks.js';
 
-/** Identifies a place in the queue of a lock, by the id of its session. */
+/** Identifies a user's *place*, its entry in the queue of a lock, by the id of its session. */
 export interface LockHandle {
   readonly name: string;
   readonly session: string;
@@ -64,8 +64,8 @@ function toPlace(queue: string, session: string): string {
 }
 
 /**
- * True if an entry is this user's place. No operation of the console writes a key with a session, so this proves that
- * the session was opened for this user.
+ * True if an entry is this user's place. The console's API has no other way to write a key that belongs to a session,
+ * so a match proves that `enter` opened the session for this user.
  */
 function isOwn({ path, session, value }: RegistryEntry, user: string, handle: LockHandle): boolean {
   return session === handle.session && value === user && path === toPlace(toQueue(handle.name), session);

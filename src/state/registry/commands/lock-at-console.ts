@@ -38,6 +38,7 @@ async function acquire(
   const release = (): Promise<void> => leave(work, lockRef, session);
   try {
     for (;;) {
+      // Each renewal also reports whether the lock is granted, which `token` shows.
       const { token } = await renew(work, lockRef, session);
       if (token !== undefined && session.isValid) {
         void keepRenewing(work, lockRef, session);
@@ -54,6 +55,7 @@ async function acquire(
       if (clock.now() - sentAt >= waitMs) {
         throw new ClusterError('deadline-exceeded', `lock ${name} was not free within ${waitMs} ms`, { ran: false });
       }
+      // `holdProcess` makes the timer keep the process alive during the wait.
       await unlessAborted(sleep(holdProcess(clock), Math.min(pollIntervalMs, sessionMs / 5)), signal);
     }
   } catch (error) {

@@ -64,10 +64,13 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
       withRegistry(work, { ...location, key: work.key, timeoutMs: work.timeoutMs, sessionMs }, run);
     if (path !== undefined) return runAt({ file: path });
     return work.connect((connected) => {
+      // The command joins the cluster as a *guest*, a client that is not a member. `host` is the node to which it is
+      // connected, and that node knows the voters.
       const location = { address: connected.guest.host.address };
       return change === undefined ? runAt(location) : reportChange(connected, change, () => runAt(location));
     });
   };
+  // For the operations that the console also offers: uses the console if the user has a login, and otherwise `use`.
   const useBasics: Use<RegistryBasics> = async (work, flags, run, change) => {
     await (isAtConsole(work, flags) ? run(openAtConsole(work)) : use(work, flags, run, change));
   };

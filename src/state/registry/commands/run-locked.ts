@@ -51,7 +51,8 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
   const listeners = [onAbort(terminal.signal, () => signalAll(child, 'SIGTERM'))];
   const terminate = (): void => {
     signalAll(child, 'SIGTERM');
-    // `lost` fires a fifth of the session timeout before another process can get the lock. Kill halfway through.
+    // `lost` fires a fifth of the session timeout before another process can get the lock. The command has half of that
+    // time to exit, and is then killed.
     listeners.push(clock.setTimer(after(clock.now(), input.sessionMs / 10), () => signalAll(child, 'SIGKILL')));
   };
   listeners.push(onAbort(lock.lost, terminate));
@@ -60,6 +61,7 @@ async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInpu
       child.once('error', (cause) =>
         reject(new ClusterError('invalid-options', `${command} cannot be started: ${cause.message}`, { cause })),
       );
+      // As in a shell, death by a signal gives the exit code 128 plus the signal's number.
       child.once('exit', (code, signal) => resolve(code ?? 128 + constants.signals[signal ?? 'SIGKILL']));
     });
   } finally {

@@ -12,8 +12,8 @@ import type { Channel } from './channel.js';
 const flushBytes = 0x4_0000;
 const followsMax = 100_000;
 /**
- * Number of revisions between progress reports. They keep the watch of a quiet path at a recent revision, from which it
- * can resume at the next leader.
+ * Number of revisions between progress reports, which are empty `changes` responses. They advance the revision of a
+ * watch whose path rarely changes, so that it can resume at the next leader before that revision is compacted.
  */
 const progressRevisions = 1000;
 
@@ -65,6 +65,10 @@ export class Caller {
     this.result(id, 1, { revision: store.revision, entries: entry === undefined ? [] : [entry] });
   }
 
+  /**
+   * Starts a watch of the path `subject`, and sends the changes after revision `from`. Fails with `compacted` if the
+   * store does not have them.
+   */
   follow({ id, subject, revision: from }: Query, store: KeyStore): void {
     this.unfollow(id);
     if (this.#isClosed || this.#follows.size >= followsMax) {

@@ -13,7 +13,7 @@ import type {
 } from '../api/registry-backend.js';
 import { VoterCalls, type VoterCallsDeps } from './voter-calls.js';
 
-/** Implements `RegistryBackend` with calls to the embedded Raft voters. */
+/** Implements `RegistryBackend` with calls to the *voters*, the nodes that keep the embedded registry by Raft. */
 export class EmbeddedBackend implements RegistryBackend {
   readonly #calls: VoterCalls;
   readonly #client: string;
@@ -41,6 +41,7 @@ export class EmbeddedBackend implements RegistryBackend {
       commit,
       listPath,
     });
+    // The voter responds with revision 0 if it has refused the commit.
     if (revision === 0) return { committed: false };
     return listing === undefined ? { committed: true, revision } : { committed: true, revision, listing };
   }
@@ -72,6 +73,10 @@ export class EmbeddedBackend implements RegistryBackend {
     return Promise.resolve();
   }
 
+  /**
+   * Sends a query. `subject` is a path, a session id or an address, depending on the type. Only `follow` uses
+   * `revision`.
+   */
   #query(type: Query['type'], subject: string): Promise<Result> {
     return this.#calls.call({ type, id: this.#nextId(), subject, revision: 0 });
   }

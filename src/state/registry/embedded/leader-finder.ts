@@ -118,6 +118,7 @@ export class LeaderFinder {
     const responding = new Set<string>();
     for (const contact of this.#contacts.values()) {
       const { status } = contact;
+      // A `client` or `standby` node responds to status queries, but does not vote.
       if (status === undefined || status.role === 'client' || status.role === 'standby') continue;
       if (this.#silentMs(contact) < electionMsMax) responding.add(status.voter);
     }
@@ -141,6 +142,7 @@ export class LeaderFinder {
    */
   tick(lateMs: number): void {
     const now = this.#deps.clock.now();
+    // Exclude the stall from the search time, unless the search was already overdue before it.
     if (this.#searchingSince !== undefined && now - lateMs - this.#searchingSince < electionMsMax) {
       this.#searchingSince += lateMs;
     }
@@ -199,6 +201,7 @@ export class LeaderFinder {
     for (const response of responses ?? []) {
       if (this.#contacts.get(contact.address) !== contact) return;
       if (response.type === 'status') this.#onStatus(contact, response.status);
+      // Status queries have id 0, so this error says why the voter cannot vote.
       else if (response.type === 'error' && response.id === 0) contact.fault = response.message;
       else this.#listener.responded(response);
     }
@@ -207,6 +210,7 @@ export class LeaderFinder {
 
   #onStatus(contact: Contact, status: VoterStatus): void {
     const old = this.#leader;
+    // Without a leader, -1 lets any term win.
     const oldTerm = old?.status?.term ?? -1;
     const leads = status.role === 'leader';
     contact.status = status;
@@ -223,8 +227,8 @@ export class LeaderFinder {
   }
 
   /**
-   * Closes a channel. For the leader's, the search is backdated by `isolatedMs`, the time for which it has been without
-   * a majority.
+   * Closes a channel. If it is the leader's, a search begins. `isolatedMs` is how long that leader reported to have
+   * been without a majority, and counts as search time already spent.
    */
   #drop(contact: Contact, isolatedMs = 0): void {
     contact.channel.close();

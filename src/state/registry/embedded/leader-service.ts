@@ -6,6 +6,10 @@ import type { Caller } from './caller.js';
 import { VoterChanges } from './voter-changes.js';
 import type { VoterDeps } from './voter-deps.js';
 
+/**
+ * The errors for commands that the registry rejects. `forgotten`: a retried write is so old that its deduplication
+ * record is gone.
+ */
 const refusals = {
   overloaded: { code: 'overloaded', message: 'too many writes wait for the disks of the voters' },
   full: { code: 'disk-full', message: `the registry has reached ${stateLimits.bytesMax / 0x10_0000} MiB: delete keys` },
@@ -19,6 +23,7 @@ const refusals = {
  * its whole log.
  */
 export class LeaderService {
+  /** Handles requests to add and remove voters. */
   readonly changes: VoterChanges;
   readonly #deps: VoterDeps;
   readonly #machine: RaftMachine;
@@ -39,6 +44,7 @@ export class LeaderService {
 
   propose(caller: Caller, batch: CommandBatch, bytes: Uint8Array): void {
     const index = this.#machine.propose(bytes);
+    // A number is the log index of the new entry. Anything else is a refusal.
     if (typeof index === 'number') this.#proposed.set(index, [caller, batch]);
     else for (const { id } of batch.commands) caller.fail(id, refusals.overloaded);
   }
@@ -75,7 +81,8 @@ export class LeaderService {
   tick(): void {
     const expired = this.#deadlines.check(this.#deps.clock.now());
     const commands = expired.map((session): Command => ({ type: 'close', id: 0, session }));
-    // The empty `client` marks the leader's own commands. If the proposal is refused, the next tick retries it.
+    // Close the expired sessions through the log. The empty `client` marks the leader's own commands, for which the
+    // deduplication fields are 0. If the proposal is refused, the next tick retries it.
     for (const bytes of encodeCommands({ client: '', lowestId: 0, sinceIndex: 0, commands })) {
       this.#machine.propose(bytes);
     }

@@ -57,6 +57,7 @@ class LinkChannel implements Channel, StreamSink {
     this.#ownLink = link;
     const request = { kind: 'registry', interaction: 'channel', metadata: emptyBytes, data: emptyBytes } as const;
     const stream = this.#isOpen ? link.open({ ...request, credit: creditWindow }, this) : 'down';
+    // A string is the reason why no stream was opened.
     if (typeof stream === 'string') this.fail();
     else this.#stream = stream;
   }
@@ -77,6 +78,7 @@ class LinkChannel implements Channel, StreamSink {
     this.fail();
   }
 
+  /** Ends the channel for any reason. The listener is notified in a later turn, unless `close` has removed it. */
   fail(error?: ClusterError): void {
     const stream = this.#stream;
     this.#isOpen = false;
@@ -94,6 +96,7 @@ class LinkChannel implements Channel, StreamSink {
 
   onNext(payload: PayloadView): void {
     this.#received += 1;
+    // Grant more credit each time half of the window is used.
     if (this.#received % (creditWindow / 2) === 0) this.#stream?.request(creditWindow / 2);
     const isLast = payload.metadataLength === 0;
     if (isLast && this.#chunks === undefined) {

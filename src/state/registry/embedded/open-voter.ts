@@ -31,6 +31,7 @@ export interface OpenedVoter {
  */
 export async function openVoter(deps: VoterDeps): Promise<OpenedVoter> {
   const { storage } = deps;
+  // Without a data directory every start loses all data, so the revisions must jump ahead as after any loss.
   if (storage === undefined) return { data: continueAfterLoss(deps, newVoter(deps)), disk: noDisk };
   const mark = readMark(storage.state);
   try {
@@ -113,7 +114,8 @@ async function reopen(deps: VoterDeps, storage: NodeStorage, { generation, end }
 async function persistOnStart(data: VoterData, disk: VoterDisk, hasMark = false): Promise<OpenedVoter> {
   await disk.checkpoint(data);
   await disk.mark(logOf(data).voters.length).catch((error: unknown) => {
-    // The log may use the reserved space while the mark may not. The previous mark is still valid.
+    // On a full disk, the log can still write to reserved space while the mark may fail. That is tolerable if a
+    // previous mark exists, because it is still valid.
     if (!hasMark || readField(error, 'code') !== 'disk-full') throw error;
   });
   return { data, disk };
@@ -122,6 +124,7 @@ async function persistOnStart(data: VoterData, disk: VoterDisk, hasMark = false)
 async function recover(deps: VoterDeps, storage: NodeStorage, mark: LogMark, error: ClusterError): Promise<VoterData> {
   const { logger, firstVoters, acceptCorruption } = deps;
   const corruption = withoutCode(error.message);
+  // If the mark does not have the number of voters (0), use the initial voters from the options.
   const isAlone = mark.voters === 0 ? firstVoters === 'self' || firstVoters.length === 1 : mark.voters === 1;
   if (!isAlone) {
     logger.error('the data of this voter is corrupt, so it joins as a new voter: check the disk', {
@@ -201,6 +204,8 @@ export function logOf({ snapshot, entries }: VoterData): RaftLog {
 function rejectCopiedDirectory({ firstVoters, address }: VoterDeps, data: VoterData): void {
   const { voters } = logOf(data);
   const stored = voters.map((voter) => voter.address);
+  // It is a copy only if the options name this node as a voter, the data lists it among several voters, and the two
+  // lists share no address.
   if (firstVoters === 'self' || !firstVoters.includes(address) || stored.length < 2) return;
   if (!voters.some(({ id }) => id === data.id) || stored.some((one) => firstVoters.includes(one))) return;
   if ([...stored, address].some((one) => findIp(findAddress(one)?.host ?? '') === undefined)) return;

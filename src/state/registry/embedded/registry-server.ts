@@ -74,6 +74,7 @@ export class RegistryServer {
   #replacedUntil = -Infinity;
 
   readonly dial: VoterDeps['dial'];
+  /** Resolves which node is behind each voter address. */
   readonly owners: AddressOwners;
 
   constructor(deps: VoterDeps, onChange: (status: VoterStatus) => void) {
@@ -113,6 +114,7 @@ export class RegistryServer {
       voters: [],
     };
     if (status.role === 'leader' || status.role === 'follower') return status;
+    // This node is in no contact with a leader, so add the voter addresses that other members announce.
     const known = [...status.voters, ...announced()];
     return { ...status, voters: known.length > 0 ? [...new Set(known)] : this.#initialVoters };
   }
@@ -179,6 +181,7 @@ export class RegistryServer {
       this.#voter?.closed(channel);
     };
     const message = (bytes: Uint8Array): void => {
+      // Raft messages go to the voter, and are ignored without one. Both handlers return false for a malformed message.
       if (
         bytes[0] === messageKinds.raft ? (this.#voter?.receive(bytes, channel) ?? true) : this.#serve(caller, bytes)
       ) {
@@ -222,7 +225,8 @@ export class RegistryServer {
 
   #sendStatus(caller: Caller): void {
     caller.respond({ type: 'status', id: 0, status: this.status });
-    // No call has the id 0, so clients of older releases ignore this error.
+    // Send the reason why this node does not vote as an error with id 0. No call has that id, so clients of older
+    // releases ignore it.
     if (this.#failure !== undefined) caller.fail(0, this.#failure.reason);
   }
 
@@ -330,7 +334,8 @@ export class RegistryServer {
     const { status } = this;
     const { log, self } = this.#voter?.machine ?? {};
     const own = log?.voters.find(({ id }) => id === self);
-    // A replaced voter has the same address, and counts towards the majority until it is removed.
+    // While the list has this node's address twice, the old id of its lost data still counts towards the majority, so
+    // the readmission is not complete.
     this.#hasVoted ||= log?.voters.filter(({ address }) => address === own?.address).length === 1;
     if (log?.voters.length === votersMax && log.voters.some(({ address }) => this.#ownAddresses.has(address))) {
       this.#replacedUntil = this.#deps.clock.now() + changeMsMax;
@@ -368,8 +373,8 @@ export class RegistryServer {
 
   #bootstrapIfFirst(voter: VoterDriver): void {
     const { storage } = this.#deps;
-    // A generation above 0 shows that the voter was reset after corruption. If a sole initial voter is empty after
-    // that, other voters had joined, and they still have the registry.
+    // The log's generation is above 0 if the voter was reset after corruption. That happens only when other voters had
+    // joined. They still have the registry, so a sole initial voter must not found a second one.
     if (this.#initialVoters.length === 1 && storage !== undefined && readMark(storage.state).generation > 0) return;
     if (this.#ownAddresses.has(this.#initialVoters[0] ?? '')) {
       void this.#bootstrap(voter, this.#deps.clock.now() + bootstrapWarningMs);
@@ -383,6 +388,7 @@ export class RegistryServer {
   async #bootstrap(voter: VoterDriver, warnAt: number): Promise<void> {
     const { clock, announced, logger } = this.#deps;
     if (voter.isStopped || voter.machine.log.last > 0) return;
+    // Returns the voter at an address, with an empty id if it is unreachable, has data, or has another voter list.
     const probeVoter = async (address: string): Promise<{ readonly id: string; readonly address: string }> => {
       const status = await fetchStatus(this.#deps, address);
       if (status instanceof ClusterError) return { id: '', address };
@@ -403,6 +409,7 @@ export class RegistryServer {
     }
     this.#cancelBootstrap = clock.setTimer(
       after(clock.now(), bootstrapRetryMs),
+      // `Infinity` suppresses further warnings.
       () => void this.#bootstrap(voter, isLate ? Infinity : warnAt),
     );
   }

@@ -119,6 +119,7 @@ export class VoterCalls {
     }
     if (queries.length > 0) leader.send(encodeQueries(queries));
     if (commands.length === 0) return;
+    // The oldest pending id. The voters can forget the outcomes of this client's earlier commands.
     const [lowestId = 0] = this.#calls.keys();
     for (const message of encodeCommands({ client: this.#deps.client, lowestId, sinceIndex, commands })) {
       leader.send(message);
@@ -169,7 +170,7 @@ export class VoterCalls {
     if (call === undefined) return;
     this.#calls.delete(response.id);
     if (response.type === 'result') call.resolve(response);
-    // This leader refused the command, but an earlier one may have accepted it.
+    // This leader refused the command, but an earlier one may have accepted it, so report the outcome as unknown.
     else if (response.code === 'overloaded' && call.sent > 1) {
       call.reject(new ClusterError('link-lost', response.message));
     } else call.reject(new ClusterError(response.code, response.message));
@@ -178,6 +179,8 @@ export class VoterCalls {
   #tickIn(delayMs: number): void {
     const { clock, timeoutMs } = this.#deps;
     const isIdle = delayMs === idleTickMs;
+    // Idle ticks run at multiples of their interval on the wall clock (the grid), so that they share one timer with
+    // other periodic work.
     const at = isIdle ? nextOnGrid(clock, delayMs) : after(clock.now(), delayMs);
     this.#cancelTick?.();
     if (this.#isClosed) return;

@@ -17,8 +17,8 @@ const removalWaitMs = 5000;
 export const changeMsMax = 60_000;
 
 /**
- * A new voter counts as caught up if it is at most this many entries behind. Under load it never has all of them at a
- * tick.
+ * A new voter counts as caught up if it is at most this many entries behind. Under constant writes it would never be
+ * fully caught up at the moment of a check.
  */
 const lagMax = 1000;
 const replacedMessage = 'a voter had lost its data and has joined as a new voter';
@@ -105,6 +105,7 @@ export class VoterChanges {
     try {
       const id = await this.#enlist(address);
       if (id === oldId) return;
+      // Wait until the old id is gone, the new one is added, or the new one has caught up but the list is full.
       await this.#runUntilDone(() => !isListed() || this.#admit({ id, address }) || this.#waitsForSpace(id));
       const needsSpace = isListed() && this.#waitsForSpace(id);
       await this.#runUntilDone(() => this.#remove(address, { id: oldId }));
@@ -163,6 +164,7 @@ export class VoterChanges {
   #waitsForSpace(id: string): boolean {
     const { log, progress } = this.#machine;
     if (log.voters.length < votersMax || log.voters.some((voter) => voter.id === id)) return false;
+    // `match` is the last log index that the voter has, and `votersIndex` that of the latest change of the voter list.
     return (progress?.get(id)?.match ?? 0) >= Math.max(log.votersIndex, this.#machine.commit - lagMax);
   }
 
@@ -186,6 +188,7 @@ export class VoterChanges {
   #admit(voter: Voter): boolean {
     const machine = this.#machine;
     const known = machine.log.voters.find(({ id }) => id === voter.id);
+    // The voter is listed. The step is done once the entry that changed the list (`votersIndex`) is committed.
     if (known?.address === voter.address) return machine.log.votersIndex <= machine.commit;
     if (known !== undefined) throw refusal(`the node at ${voter.address} is already the voter ${known.address}`);
     this.newcomers.set(voter.id, voter.address);
@@ -217,6 +220,8 @@ export class VoterChanges {
   }
 
   #isAlive({ id }: Voter): boolean {
+    // The leader has no progress entry for itself. A peer is alive if it has entries (`match`) and has responded
+    // recently (`heardAt`).
     const peer = this.#machine.progress?.get(id);
     return peer === undefined || (peer.match > 0 && this.#deps.clock.now() - peer.heardAt < silentMs);
   }

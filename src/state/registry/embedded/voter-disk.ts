@@ -70,6 +70,10 @@ export class LogDisk implements VoterDisk {
   readonly #log: Log;
   readonly #state: StateStore;
   readonly #generation: number;
+  /**
+   * Two promise chains keep the writes in order: this one resolves when all records so far are appended, and `#stored`
+   * when they are synced.
+   */
   #appended: Promise<unknown> = Promise.resolve();
   #stored: Promise<unknown> = Promise.resolve();
 
@@ -85,8 +89,8 @@ export class LogDisk implements VoterDisk {
 
   async checkpoint(data: VoterData, erases = false): Promise<void> {
     const [first] = await this.#store(checkpointRecords(data), erases);
-    // Trim at a file boundary. Startup rejects corruption anywhere in a file, so the background check must also cover
-    // whole files.
+    // Trim at a file boundary, so that the background check still covers all of the first file. Startup rejects
+    // corruption anywhere in a file, even in obsolete records.
     this.#log.trim(this.#log.findFileStart?.(first) ?? first);
   }
 

@@ -21,7 +21,10 @@ import type { VoterDisk } from './voter-disk.js';
 import { decodePeerMessage, VoterPeers } from './voter-peers.js';
 import { commitRecord, entryRecord, type VoterData, voteRecord } from './voter-records.js';
 
-/** Minimum interval between two writes of the commit index and the `LogMark`. */
+/**
+ * Minimum interval between two writes of the commit index and the *mark*, a record of the log's length by which a
+ * restart detects truncation.
+ */
 const markIntervalMs = 1000;
 /** Memory that an entry uses in addition to its data. */
 const entryOverheadBytes = 256;
@@ -146,6 +149,7 @@ export class VoterDriver {
     if (this.#isStopped || envelope.to !== this.#own.id || this.#pendingCheckpoints >= pendingCheckpointsMax) {
       return true;
     }
+    // A voter with an empty log joins the registry of the first voter that contacts it with a higher term.
     if (this.machine.log.last === 0 && envelope.message.term > this.machine.term) this.#own.group = group;
     if (group !== this.#own.group) return true;
     this.#peers.received(envelope, channel);
@@ -283,8 +287,8 @@ export class VoterDriver {
     machine.flush(clock.now());
     if (!machine.isReady || machine.isTransferring) this.#endService();
     else if (this.#service === undefined && machine.commit === machine.log.last) {
-      // Wait for the whole log to commit. After a failed transfer it may still hold the close of a session, which must
-      // not be renewed.
+      // Serve only when the whole log is committed. After a failed transfer, an uncommitted entry may close a session,
+      // and renewing that session meanwhile would give its client a false guarantee.
       this.#service = new LeaderService(this.#deps, machine, state, this.#own.group);
       this.#majorityAt = clock.now();
       logger.info('this node leads the registry', { term: machine.term });
@@ -319,8 +323,8 @@ export class VoterDriver {
     machine.tick(now, true);
     this.#service?.tick();
     this.#handOverIfHanging(now);
-    // Clients must be able to dial the leader. An undialable voter may have won only because it alone had the whole
-    // log.
+    // Clients must be able to dial the leader. A voter that others cannot dial may have won the election because only
+    // it had the whole log, so it passes the leadership on.
     if (this.#service !== undefined && this.#peers.isUndialed) machine.transfer(now);
     if (machine.isTransferring) this.#endService();
     const { commit, voters, at } = this.#marked;

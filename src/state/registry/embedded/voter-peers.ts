@@ -76,6 +76,7 @@ export class VoterPeers {
     return this.#isUndialed;
   }
 
+  /** Notes a message from another voter, to track who responds and on which channel. */
   received(envelope: RaftEnvelope, channel: Channel): void {
     const { from, message } = envelope;
     const isOutgoing = this.#isOutgoing(channel);
@@ -88,6 +89,8 @@ export class VoterPeers {
     const now = this.#deps.clock.now();
     this.#requestChannels.set(from, channel);
     if (!isOutgoing) this.#incomingRequestAt = now;
+    // A request on an incoming channel shows that this voter can be dialed. If a leader's `append` arrives on a channel
+    // that this voter dialed, and none has come in for `silentMs`, it cannot.
     if (!isOutgoing || message.kind === 'append') this.#isUndialed = now - this.#incomingRequestAt >= silentMs;
   }
 
@@ -132,6 +135,7 @@ export class VoterPeers {
     return encodeRaftMessage(envelope, writer);
   }
 
+  /** Returns `-Infinity` if the voter has no pending request. */
   #ageMs(times: ReadonlyMap<string, number>, id: string): number {
     return this.#deps.clock.now() - (times.get(id) ?? Infinity);
   }

@@ -14,8 +14,9 @@ const undialableWarning: Omit<Concern, 'subject'> = {
 };
 
 /**
- * Returns one warning for each voter that does not respond at its address. `drain` depends on the format of their
- * `subject`.
+ * Returns one warning for each voter that does not respond at its address. `reachOf` returns `dialed` for a healthy
+ * voter, `undialed` for one that responds only on a connection that it opened itself, and otherwise `silent`. The
+ * `drain` command depends on the format of `subject`.
  */
 export function findVoterWarnings(voters: readonly Voter[], reachOf: (id: string) => Reachability): readonly Concern[] {
   const responding = voters.filter(({ id }) => reachOf(id) !== 'silent').length;

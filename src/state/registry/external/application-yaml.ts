@@ -102,8 +102,11 @@ function toValues(given: unknown, variables: Variables): Fields {
 function toValue(name: string, value: unknown, variables: Variables): unknown {
   if (Array.isArray(value)) return value.map((item) => toValue(name, item, variables));
   if (isRecord(value)) return toValues(value, variables);
+  // A function is a reference to a file, whose contents are read only now.
   if (typeof value === 'function') return String(value()).trimEnd();
   const text = String(value).replaceAll(placeholder, (_all, variable: string, fallback?: string) => {
+    // In a shell, `${NAME:-x}` has the default `x`, but in Spring it is `-x`. In a secret that mistake would be hard to
+    // find, so reject it.
     if (variables[variable] === undefined && fallback?.startsWith('-') === true && secretNames.has(simplify(name))) {
       throw invalidOptions(
         `${name}: write \${${variable}:default} without the - of a shell, which would be part of the default`,

@@ -65,6 +65,7 @@ export class Batches<Item, Result> {
     }
     let total = 0;
     const end = this.#waiting.findIndex(({ size }) => (total += size) > this.#sizeMax);
+    // Take all items if they fit, and otherwise at least one.
     return this.#waiting.splice(0, end < 0 ? Infinity : Math.max(1, end));
   }
 }

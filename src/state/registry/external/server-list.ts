@@ -18,6 +18,8 @@ export class ServerList {
   /** Throws `invalid-options`. */
   constructor({ servers, namespace = 'scalebus', tls }: ServerListOptions, defaultPort: number) {
     const text = [servers].flat().join(',');
+    // Strip URL schemes and trailing slashes. What follows the first remaining slash is a ZooKeeper-style chroot, a
+    // path prefix for all keys.
     const [hosts = '', ...chroot] = text.replaceAll(/https?:\/\/|\/(?=\s*,)/g, '').split('/');
     this.root = `/${[...chroot, ...namespace.split('/')].filter((name) => name !== '').join('/')}`;
     this.tls = tls ?? (text.includes('https://') ? {} : undefined);

@@ -110,6 +110,7 @@ export class KeyStore {
     if (entry.session !== undefined) this.#sessions.get(entry.session)?.paths.add(entry.path);
   }
 
+  /** Removes an entry from the size total and from its session. The caller replaces or deletes it in the tree. */
   #forget(entry: RegistryEntry): void {
     this.#bytes -= entryBytes(entry);
     if (entry.session !== undefined) this.#sessions.get(entry.session)?.paths.delete(entry.path);

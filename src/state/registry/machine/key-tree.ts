@@ -16,6 +16,7 @@ export function isWithin(path: string, root: string): boolean {
  */
 export class KeyTree {
   readonly #entries = new Map<string, RegistryEntry>();
+  /** The child paths of each path. It includes intermediate paths that have no entry of their own. */
   readonly #children = new Map<string, Set<string>>();
 
   get size(): number {
@@ -48,6 +49,7 @@ export class KeyTree {
     return found;
   }
 
+  /** Adds a path to its parent's children, and links the ancestors that are not linked yet. */
   #link(path: string): void {
     const parent = findParent(path);
     if (parent === undefined || this.#children.get(parent)?.add(path) !== undefined) return;
@@ -55,6 +57,7 @@ export class KeyTree {
     this.#link(parent);
   }
 
+  /** Removes a path that has neither an entry nor children, and then the ancestors that this leaves empty. */
   #unlink(path: string): void {
     const parent = findParent(path);
     if (parent === undefined || this.#entries.has(path) || this.#children.has(path)) return;

@@ -88,6 +88,8 @@ export class ReplicatedState {
     }
     const { results, lowestId, sinceIndex } = this.#remember(index, batch);
     for (const command of commands) {
+      // The result may have been evicted if the client has declared the command finished, or if the command was first
+      // sent before a client was evicted, which may have been this one.
       const mayBeForgotten = command.id < lowestId || batch.sinceIndex < sinceIndex;
       const outcome = results.get(command.id) ?? (mayBeForgotten ? 'forgotten' : this.#run(client, command));
       if (outcome !== 'forgotten') results.set(command.id, outcome);
@@ -95,6 +97,10 @@ export class ReplicatedState {
     }
   }
 
+  /**
+   * Returns the client's cache, marks it as the most recently active, and evicts obsolete results and the least
+   * recently active clients.
+   */
   #remember(index: number, { client, lowestId }: CommandBatch): ClientResults {
     const clients = this.#clients;
     const cache: ClientResults = clients.get(client) ?? {
@@ -142,6 +148,7 @@ function writeClientResults(writer: ByteWriter, { lowestId, lastIndex, sinceInde
   for (const count of [lowestId, lastIndex, sinceIndex]) writer.varint(count);
   writeList(writer, [...results], ([id, result]) => {
     writer.varint(id);
+    // 0 encodes `full`, so numeric results are shifted by 1.
     writer.varint(result === 'full' ? 0 : result + 1);
   });
 }

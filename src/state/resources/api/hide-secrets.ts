@@ -22,8 +22,8 @@ const stepsPerSlice = 4000;
  * one.
  */
 export function showResource(resource: StoredResource, fields?: Field): Sliced<string> {
-  // Without `sourceWithVariables`, an older node stored the document, so its placeholders are literal secrets. Rules
-  // never accepted those.
+  // Without `sourceWithVariables`, the document was stored by an older release that did not expand variables, so a
+  // value such as `${NAME}` is itself the secret. Rules are the exception, because they never accepted literal secrets.
   const namesVariables = resource.sourceWithVariables !== undefined || kindOf(resource.id) === 'rule';
   return hideSecrets(sourceOf(resource), fields, namesVariables);
 }

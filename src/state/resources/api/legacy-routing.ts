@@ -1,6 +1,7 @@
 /**
- * Routes requests away from nodes that would misread them: up to release 0.2.0 for grace periods, and up to release
- * 23bcc59 for variables and `before`.
+ * During a rolling upgrade, selects the nodes that may handle a request about resources (the YAML documents that the
+ * cluster runs), because older nodes would misread it. Releases up to 0.2.0 have no grace periods. Releases up to
+ * commit 23bcc59 know neither `${NAME}` variables in secrets nor the `before` check.
  */
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -60,6 +61,7 @@ export async function findAbleToRead(
   sources: readonly ResourceSource[],
   instances: Instances,
 ): Promise<readonly string[] | undefined> {
+  // A cheap test for whether the YAML can refer to a variable at all.
   if (!sources.some((source) => /\$\{|BROKER_/.test(source.text))) return undefined;
   const all = await instances();
   const capable = findCapable(all, byTag(variablesTag));

@@ -28,6 +28,7 @@ const olderSecrets: ReadonlyMap<string, RegExp> = new Map([
 export async function findVariableSecret(sources: readonly ResourceSource[]): Promise<string | undefined> {
   // Errors in the files are left for the node to report. This also runs in a console, whose heap size is unknown here.
   const reading = { limits: findYamlLimits(0) };
+  // No digest is needed, so the hash function is a stub.
   const { drafts } = await readSources(sources, () => '', reading);
   for (const { resource, file, line } of drafts.values()) {
     const kind = kindOf(resource.id);
@@ -36,6 +37,7 @@ export async function findVariableSecret(sources: readonly ResourceSource[]): Pr
     for (const [path, text] of stringsOf(openDocument(resource).texts, [])) {
       const names = path.map(simplify).join('.');
       const isVariable = secrets.test(names) && !isPlainSecret(text);
+      // Older nodes also do not know `${RULE_...}` variables in rules, or an `env` field in a login header.
       const isNewForm = kind === 'rule' ? text.includes('${RULE_') : /^logins\.headers\..*\.env$/.test(names);
       if (isVariable || isNewForm) return `${file}:${line}: ${path.join('.')} of ${resource.id}`;
     }

@@ -34,8 +34,11 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
   const { id, revision, sourceWithVariables, phase } = resource;
   const source = sourceOf(resource);
   const files = new Map(Object.entries(resource.files));
+  // `value` has the parsed values, and `typed` the same fields with each scalar as the string that its author typed.
   const { value, typed } = yield* parseOne(source).valuesInSlices((name) => contentOf(files.get(name)));
   yield;
+  // Revision 0 marks an uncommitted draft. A committed document without `sourceWithVariables` was stored before
+  // variables were supported, so its `${...}` stay literal.
   const keepsPlaceholders = revision > 0 && sourceWithVariables === undefined && source.includes('${');
   const tenant = tenantOf(id);
   const read = (given: unknown): ResourceDocument['fields'] => {
@@ -138,7 +141,8 @@ function findMention(node: unknown, message: string, isRoot = false): Mention | 
     return key === undefined ? inner : { index: key.index, offset: (inner ?? key).offset };
   }
   if (!isCollection(node)) return undefined;
-  // Many messages contain the word "name". They refer to a common field only if they begin with it.
+  // Many messages contain words such as "name" by chance. So a field that all kinds share counts as mentioned only if
+  // the message begins with it.
   const isMeant = (key: string): boolean => !commonFields.has(key) || message.startsWith(key);
   const items = node.items.filter((item) => !isRoot || !isPair(item) || isMeant(String(item.key)));
   return items

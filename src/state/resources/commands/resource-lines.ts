@@ -65,6 +65,7 @@ export function reportToLines(report: NodeReport): readonly string[] {
         one.state === 'starting' || one.state === 'failed' || (one.state === 'ready' && one.reason !== undefined),
     )
     .map((one) => {
+      // `running` marks a resource that has started, but is kept from working by an external problem.
       const word = 'running' in one ? pc.red('not ready') : one.state;
       const reason = 'running' in one ? escapeControls(one.reason ?? '') : one.reason;
       return { name: 'id' in one ? one.id : one.name, lines: [` ${word}${reason === undefined ? '' : `: ${reason}`}`] };
@@ -144,6 +145,8 @@ export function differenceToLines(difference: ResourceDifference): readonly stri
   const head = changeToLines(difference);
   if (difference.before === difference.after) return [...head, '  (a secret or an attached file differs)'];
   const [before, after] = [difference.before.split('\n').slice(0, -1), difference.after.split('\n').slice(0, -1)];
+  // A greedy diff: an old line is unchanged if it occurs again at or after `next`, the first new line not printed yet.
+  // The new lines before that match are additions.
   const lastIndex = new Map(after.map((line, index) => [line, index]));
   const lines = [...head];
   let next = 0;

@@ -42,7 +42,7 @@ export async function showCommit(
   const [{ revision }, { timeoutMs }] = [done, work];
   // Allow extra time, because the reports arrive only after the wait has ended.
   const reports = await work.call(status, { revision, waitMs: timeoutMs }, { timeoutMs: timeoutMs + 5000 });
-  // A tenant always gets revision 0.
+  // Revision numbers are hidden from tenants, who always get 0.
   const what = revision === 0 ? 'the change' : `revision ${revision}`;
   showReports(work, reports, `${what} is committed, but not all nodes are ready`);
 }

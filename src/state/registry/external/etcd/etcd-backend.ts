@@ -47,6 +47,7 @@ export class EtcdBackend implements RegistryBackend {
   }
 
   async commit(commit: RegistryCommit): Promise<CommitResult> {
+    // A session id that is not a valid lease id cannot exist, so refuse the commit as for an ended session.
     if (!sessionsOf([commit]).every((id) => /^[1-9]\d{0,18}$/.test(id))) return { committed: false };
     const compare = commit.conditions?.map(({ path, revision }) => ({
       key: this.#key(path),
@@ -58,7 +59,8 @@ export class EtcdBackend implements RegistryBackend {
         ? { request_put: { key: this.#key(write.path), value: toBase64(write.value), lease: write.session } }
         : { request_delete_range: { key: this.#key(write.path) } },
     );
-    // If the transaction had no operation, etcd would evaluate the conditions against a possibly stale state.
+    // The failure branch has a dummy read. If a transaction had no operation, etcd would evaluate its conditions
+    // against a possibly stale state.
     const failure = [{ request_range: { key: this.#key('/'), count_only: true } }];
     const response = await this.#gateway.call('kv/txn', { compare, success, failure }).catch(ignoreLeaseNotFound);
     return readField(response, 'succeeded') === true

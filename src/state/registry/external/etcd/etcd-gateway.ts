@@ -62,6 +62,7 @@ export class EtcdGateway {
         await this.#logIn();
         return await this.#post(path, body, timeoutMs);
       } catch (error) {
+        // `unavailable` means that the call did not run, so try each of the other servers.
         if (attempt >= this.#servers.count || readField(error, 'code') !== 'unavailable') throw error;
       }
     }
@@ -126,6 +127,8 @@ export class EtcdGateway {
       ended.abort();
       // A watch cannot detect that its server hangs, so end all watches too.
       this.#endWatches();
+      // If no connection was made, or the server has no leader, the call certainly did not run. Otherwise its result is
+      // unknown.
       const wasRefused = /^(?:connect|getaddrinfo) |: no leader$/.test(errorText(error));
       throw (wasRefused ? unavailable : resultUnknown)(`etcd at ${this.#servers.failed(server)}`, error);
     }

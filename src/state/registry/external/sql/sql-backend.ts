@@ -166,6 +166,7 @@ class SqlBackend implements RegistryBackend {
       const paths = commits.flatMap(({ conditions = [], writes }) =>
         [...conditions, ...writes].map(({ path }) => path),
       );
+      // Only the revisions are needed to plan the commits, so `NULL` is selected in place of the values.
       const entries = await this.#tables.read(query, paths, 'NULL');
       const sessions =
         sessionsOf(commits).length === 0 ? [] : (await query(`SELECT id FROM ${this.#prefix}_sessions`)).rows;

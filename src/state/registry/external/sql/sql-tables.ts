@@ -89,6 +89,7 @@ export class SqlTables {
     const settled = await this.#readSettled(query);
     const { revision, rows } = await this.#select(query, `keys WHERE ${within}`, paths);
     const entries = new Map(rows.map(rowToEntry).map((entry) => [entry.path, entry]));
+    // The result may miss commits after `settled` (see `#readSettled`), so apply those from the table `changes`.
     if (revision > settled) {
       const late = await this.#select(query, `changes WHERE ${within} AND ${between}`, [...paths, settled, revision]);
       for (const row of late.rows.toSorted(([left], [right]) => Number(left) - Number(right))) {
@@ -139,6 +140,7 @@ export class SqlTables {
       }
     }
     await query(`UPDATE ${prefix}_head SET revision = ? WHERE id = 1`, [revision]);
+    // Prune the history whenever the revision passes a multiple of 1000.
     if (revision % 1000 < history.length) {
       await query(`DELETE FROM ${prefix}_changes WHERE revision <= ?`, [revision - retainedRevisions]);
     }

@@ -56,6 +56,10 @@ export class ZnodeMirror {
     if (this.#records.push(history) > retainedTransactions) this.#records.shift();
   }
 
+  /**
+   * Returns the retained commits, beginning with the transaction that contains revision `after`. `start` is the
+   * revision just before the oldest retained commit.
+   */
   history(after: number): HistoryPage {
     const first = this.#records.findLastIndex(([commit]) => (commit?.revision ?? 0) <= after);
     const start = (this.#records[0]?.[0]?.revision ?? this.revision + 1) - 1;
@@ -71,11 +75,16 @@ export class ZnodeMirror {
     for (const path of [...counts.keys()].toSorted()) {
       const [exists, isNeeded, entry] = [this.#counts.has(path), counts.get(path) !== 0, keys.get(path)];
       if (exists && !isNeeded) deletions.push({ type: 'delete', path, entry });
+      // An existing znode is updated if its own key changed. A missing one is created if a key at or below it needs it.
       else if (exists ? keys.has(path) : isNeeded) writes.push({ type: exists ? 'update' : 'create', path, entry });
     }
     return [...writes, ...deletions.toReversed()];
   }
 
+  /**
+   * Adds the effect of setting or deleting one key to the counts of its path and ancestors. `counts` is `#counts`
+   * itself, or an overlay of it for a plan that is not applied yet.
+   */
   #count(counts: Map<string, number>, path: string, entry: RegistryEntry | undefined): void {
     const difference = Number(entry !== undefined) - Number(this.keys.get(path) !== undefined);
     for (const ancestor of pathsUpFrom(path)) {

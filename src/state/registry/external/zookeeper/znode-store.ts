@@ -30,8 +30,8 @@ export class ZnodeStore {
   /** Creation stamp of the `head` znode at the last read. A different one means that the znode was recreated. */
   #headBirth = '';
   /**
-   * Whether the servers were restored from a backup. It is never reset, because other nodes may since have written as
-   * many transactions as this one has seen.
+   * Whether the servers were restored from a backup. It is never reset: once other nodes have written enough new
+   * transactions, the count would look right again although the data differs.
    */
   #wasRestored = false;
   #hasLostData = false;
@@ -126,6 +126,8 @@ export class ZnodeStore {
   async #findHead(): Promise<Znode | undefined> {
     const seen = this.#mirror?.transactions ?? 0;
     const read = (): Promise<Znode | undefined> => this.#client.read(`${this.#root}/head`, true);
+    // `head` must be the znode seen before (`birth` is its creation stamp), and have at least the transactions seen so
+    // far.
     const isKnown = (head: Znode | undefined): boolean =>
       seen === 0 || (!this.#wasRestored && head?.birth === this.#headBirth && readHead(head.text).transactions >= seen);
     let head = await read();
@@ -136,6 +138,7 @@ export class ZnodeStore {
     }
     this.#hasLostData = !isKnown(head);
     if (!this.#hasLostData) return head;
+    // The same znode with fewer transactions means that an older backup was restored.
     this.#wasRestored ||= head?.birth === this.#headBirth;
     const text = this.#wasRestored ? restoredMessage : dataLossMessage;
     this.#errorLog.warn(`ZooKeeper: ${text}`, this.#root, { namespace: this.#root });

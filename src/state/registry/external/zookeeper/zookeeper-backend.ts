@@ -150,13 +150,17 @@ export class ZookeeperBackend implements RegistryBackend {
   async #write(commits: readonly RegistryCommit[]): Promise<readonly CommitResult[]> {
     const { clock, timeoutMs } = this.#context;
     const deadline = clock.now() + timeoutMs;
+    // Session ids are the names of sequential znodes. Any other id is treated as an ended session.
     let sessions = sessionsOf(commits).filter((id) => /^s-?\d+$/.test(id));
     for (let isCurrent = false; clock.now() < deadline; isCurrent = true) {
-      // Refresh even after winning the last write. Otherwise this writer would always be ahead, and starve the others.
+      // Refresh even if this node made the last write. Otherwise it would skip a round trip that the other nodes need,
+      // always write first, and starve them.
       const mirror = await this.#store.refresh();
       const { revision, keys } = mirror;
       const open = new Set(sessions);
       const plan = planCommits({ revision, get: (path) => keys.get(path), hasSession: (id) => open.has(id) }, commits);
+      // If no commit passes its conditions, nothing is written, and the refusal may rest on a stale mirror. It counts
+      // only in a later round, after a barrier (`isCurrent`).
       if (plan.history.length > 0 ? await this.#store.write(mirror, plan, sessions) : isCurrent) return plan.results;
       // A rejected write has already gone through the leader, so it needs no barrier.
       if (plan.history.length === 0) await this.#store.barrier();

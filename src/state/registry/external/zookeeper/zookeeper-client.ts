@@ -70,8 +70,9 @@ const errorMessages = new Map([
  */
 export class ZookeeperClient {
   /**
-   * Half of the session timeout that the server granted. A ZooKeeper follower reports activity to its leader only with
-   * its next ping, so the last confirmed renewal may never count, and the previous one must then last.
+   * The session timeout that callers may rely on: half of what the server granted. A ZooKeeper follower reports a
+   * client's activity to the leader only with its next ping. So the last confirmed renewal may get lost, and the
+   * session must then last on the one before.
    */
   sessionMs: number;
   readonly #deps: ZookeeperClientDeps;
@@ -107,7 +108,9 @@ export class ZookeeperClient {
     this.#requests = (this.#requests % 0x7fff_ffff) + 1;
     const response = await socket.request([this.#requests, ...operation], this.#timeoutMs);
     const seen = [readInt(response), readInt(response)] as const;
+    // A zxid that is negative or 0 is a placeholder.
     if (seen[0] >= 0 && seen.some((half) => half !== 0)) this.#lastSeen = seen;
+    // A `multi` reports its error in the body, with 0 in the header.
     const code = readInt(response) || (operation[0] === operations.multi ? readMultiResult(response) : results.ok);
     if (code === results.ok) return response;
     if (expected.includes(code)) return undefined;
@@ -174,6 +177,7 @@ export class ZookeeperClient {
   async #handshake(socket: ZookeeperSocket): Promise<void> {
     const { login, sessionMs } = this.#deps;
     const response = await socket.request(
+      // The connect request: protocol version, last zxid, timeout, session id and password, and the read-only flag.
       [0, ...this.#lastSeen, 2 * sessionMs, ...this.#session, false],
       Math.min(this.#timeoutMs, connectMsMax),
     );

@@ -59,6 +59,8 @@ export function multi(parts: readonly Operation[]): Operation {
  * cause.
  */
 export function readMultiResult(reader: ByteReader): number {
+  // Each part has a header of opcode, done flag and error code. Opcode -1 without the done flag marks an error result,
+  // whose code follows the header.
   while (readInt(reader) === -1 && reader.u8() === 0) {
     reader.skip(4);
     const code = readInt(reader);

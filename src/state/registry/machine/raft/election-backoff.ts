@@ -3,12 +3,12 @@ const normalTerms = 2;
 const factorMax = 8;
 
 /**
- * Exponential backoff of the election timeout while terms pass without a commit. An election needs two consecutive disk
- * syncs. If these take longer than the timeout, each election is interrupted by the next, and voters with slow disks
- * never elect a leader.
+ * Exponential backoff of Raft's election timeout while terms pass without a commit. An election needs two consecutive
+ * disk syncs: the candidate's and then each voter's. If these take longer than the timeout, each election is
+ * interrupted by the next, and voters with slow disks never elect a leader.
  */
 export class ElectionBackoff {
-  /** The commit index when the latest term began. */
+  /** The commit index when the latest term began; -1 before the first term. */
   #commit = -1;
   /** Number of terms that have begun since `#commit` was reached. */
   #terms = 0;

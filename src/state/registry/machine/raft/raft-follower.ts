@@ -39,6 +39,7 @@ export class RaftFollower {
     const { journal } = this.#context;
     const { log } = journal;
     this.#round = Math.max(this.#round, round);
+    // Entries before `log.start` are compacted, so they are committed and match any leader's log.
     const isMatch = previousIndex < log.start || log.termAt(previousIndex) === previousTerm;
     if (!isMatch) {
       this.#respond({ isMatch: false, index: this.#findHint(previousIndex), previousIndex, round });

@@ -64,6 +64,7 @@ export class RaftJournal {
     this.log.truncate(from);
     this.#waitingBytes -= bytes - this.log.bytes;
     this.#stored = Math.min(this.#stored, from - 1);
+    // Pending writes must not count the removed entries as stored when they complete.
     this.#writes.forEach((last, place) => {
       this.#writes[place] = Math.min(last, from - 1);
     });
@@ -83,6 +84,8 @@ export class RaftJournal {
   install(snapshot: RaftSnapshot): void {
     invariant(snapshot.index > this.#commit, 'a snapshot that takes no commit back');
     this.log.restart(snapshot);
+    // Nothing counts as stored until the snapshot is synced. Earlier pending writes belong to the old log, so they
+    // complete with index 0.
     this.#stored = 0;
     this.#waitingBytes = 0;
     this.#writes.fill(0);

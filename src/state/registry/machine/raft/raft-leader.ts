@@ -117,6 +117,7 @@ export class RaftLeader {
   /** Sends new entries, and starts a round for new reads. The driver calls it once per event-loop turn. */
   flush(now: MonotonicMs): void {
     const needsRound = this.#reads.some(({ round }) => round > this.#round);
+    // Start a round only when the previous one is confirmed, so that the reads that arrive meanwhile share the next.
     if (needsRound && this.#confirmedRound() >= this.#round) this.#sendHeartbeats(now);
     for (const peer of this.#peers.values()) this.#replicate(peer);
   }
@@ -260,6 +261,7 @@ export class RaftLeader {
   #replicate(peer: FollowerProgress): void {
     const { log, rules } = this.#context;
     if (!peer.canSend(rules.messagesMax)) return;
+    // The entry before `peer.next` is compacted, so the follower needs a snapshot.
     if (log.termAt(peer.next - 1) === undefined) {
       this.#beginSnapshot(peer);
       return;
@@ -349,6 +351,7 @@ export class RaftLeader {
     this.#refreshPeers(now);
   }
 
+  /** Tells the target of a transfer to start an election, once it has the whole log. */
   #finishTransfer(peer: FollowerProgress): void {
     const { log, term } = this.#context;
     if (this.#transfer?.to === peer.id && peer.match === log.last) {

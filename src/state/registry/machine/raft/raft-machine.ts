@@ -287,6 +287,7 @@ export class RaftMachine {
       this.#onVote(from, message, now);
       return;
     }
+    // A granted pre-vote carries the term that would begin, which must not make this voter step into that term.
     const isPreVote = message.kind === 'vote-answer' && message.isPreVote && message.isGranted;
     if (message.term > this.#term && !isPreVote) this.#becomeFollower(message.term, undefined, now);
     if (message.term < this.#term) this.#rejectStaleLeader(from, message);
@@ -371,7 +372,8 @@ export class RaftMachine {
 
   #onVoteResponse(from: string, response: VoteResponse, now: MonotonicMs): void {
     if (!response.isGranted) return;
-    // No request is sent before the vote is synced, so an earlier response is stale, as can happen after a restore.
+    // Vote requests are sent only after this voter's own vote is synced. A response that arrives before then belongs to
+    // an earlier request, as can happen after a restore from a backup.
     const isExpected = response.isPreVote
       ? this.#role === 'pre-candidate' && response.term === this.#term + 1
       : this.#role === 'candidate' && this.#unsavedVotes === 0;
@@ -384,7 +386,8 @@ export class RaftMachine {
 
   /** Starts a pre-vote, which checks whether an election would succeed. */
   #startPreVote(now: MonotonicMs): void {
-    // A pre-vote is harmless, so retry soon. A voter recently in contact with the old leader ignores the first one.
+    // A pre-vote changes no state, so retry after a quarter of the timeout. Voters that were recently in contact with
+    // the old leader ignore the first attempt.
     this.#electionAt = this.#randomElectionDeadline(now, 4);
     // Wait while this voter's vote is being synced, because nobody can have responded to it yet.
     if (!this.#mayLead() || this.#votedAt !== undefined) return;
